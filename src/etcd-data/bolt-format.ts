@@ -29,6 +29,12 @@ export interface Entry {
   readonly value: Uint8Array;
 }
 
+export interface ReadableFile {
+  readonly bytes: number;
+  /** Returns fewer bytes at the end of the file. */
+  read(offset: number, length: number): Promise<Buffer>;
+}
+
 /** FNV-1a with 64 bits over the fields of a meta page. */
 export function metaChecksum(page: Buffer): bigint {
   let hash = 0xcbf29ce484222325n;

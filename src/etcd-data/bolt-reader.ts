@@ -11,13 +11,11 @@ import {
   pageHeadBytes,
   pageKinds,
   type Entry,
+  type ReadableFile,
 } from './bolt-format.js';
+import { ReadAheadFile } from './read-ahead-file.js';
 
-export interface ReadableFile {
-  readonly bytes: number;
-  /** Returns fewer bytes at the end of the file. */
-  read(offset: number, length: number): Promise<Buffer>;
-}
+export type { ReadableFile };
 
 interface Meta {
   readonly pageBytes: number;
@@ -69,6 +67,13 @@ function part(page: Buffer, start: number, length: number): Buffer {
   return page.subarray(start, start + length);
 }
 
+async function sha256Of(file: ReadableFile, bytes: number): Promise<Uint8Array> {
+  const hash = createHash('sha256');
+  for (let offset = 0; offset < bytes; offset += blockBytes)
+    hash.update(await file.read(offset, Math.min(blockBytes, bytes - offset)));
+  return hash.digest();
+}
+
 /** Reads a file of bbolt page by page. All methods throw RangeError if it is damaged. */
 export class BoltReader {
   readonly #buckets = new Map<string, Buffer>();
@@ -86,7 +91,7 @@ export class BoltReader {
     const expectedBytes = meta.pages * meta.pageBytes;
     check(file.bytes >= expectedBytes, `it has ${file.bytes} bytes instead of at least ${expectedBytes}`);
     check([0, hashBytes].includes(file.bytes % sectorBytes), 'it ends neither with a page nor with a hash');
-    const reader = new BoltReader(file, meta);
+    const reader = new BoltReader(new ReadAheadFile(file), meta);
     for await (const entries of reader.#leaves(await reader.#page(meta.root), new Set(), 0))
       for (const { key, value } of entries) reader.#buckets.set(key.toString('latin1'), bufferOf(value));
     return reader;
@@ -106,28 +111,33 @@ export class BoltReader {
     return this.file.bytes % sectorBytes === hashBytes;
   }
 
-  async verifyHash(): Promise<void> {
-    const { file } = this;
-    const [hash, end] = [createHash('sha256'), file.bytes - hashBytes];
-    for (let offset = 0; offset < end; offset += blockBytes)
-      hash.update(await file.read(offset, Math.min(blockBytes, end - offset)));
-    check(hash.digest().equals(await file.read(end, hashBytes)), 'its SHA-256 does not match its content');
+  /** @param hashOf returns the SHA-256 of the first bytes of the file */
+  async verifyHash(hashOf = (bytes: number) => sha256Of(this.file, bytes)): Promise<void> {
+    const end = this.file.bytes - hashBytes;
+    const hash = await hashOf(end);
+    check((await this.file.read(end, hashBytes)).equals(hash), 'its SHA-256 does not match its content');
   }
 
   /** The entries of a bucket in the order of their keys; none if it does not exist. */
   async *entries(bucket: string): AsyncGenerator<Entry> {
+    for await (const entries of this.leaves(bucket)) yield* entries;
+  }
+
+  /** As `entries`, a page at a time. */
+  async *leaves(bucket: string): AsyncGenerator<readonly Entry[]> {
     const head = this.#buckets.get(bucket);
     if (head === undefined) return;
     const root = Number(part(head, 0, bucketHeadBytes).readBigUInt64LE());
     // A small bucket is stored within its head.
     const page = root === 0 ? head.subarray(bucketHeadBytes) : await this.#page(root);
     let last: Buffer = Buffer.alloc(0);
-    for await (const entries of this.#leaves(page, new Set(), 0))
-      for (const entry of entries) {
-        check(last.compare(entry.key) < 0, 'its keys are out of order');
-        last = entry.key;
-        yield entry;
+    for await (const entries of this.#leaves(page, new Set(), 0)) {
+      for (const { key } of entries) {
+        check(last.compare(key) < 0, 'its keys are out of order');
+        last = key;
       }
+      yield entries;
+    }
   }
 
   async #page(id: number): Promise<Buffer> {

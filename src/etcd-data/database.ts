@@ -7,6 +7,7 @@ import type { ImportAction, ImportedLease } from '../state/import-steps.js';
 import type { ImportedChange } from '../state/mvcc/import.js';
 import type { SnapshotHeader } from '../state/snapshot/format.js';
 import { decodeChunk } from '../state/snapshot/wire.js';
+import type { Entry } from './bolt-format.js';
 import { BoltReader, type ReadableFile } from './bolt-reader.js';
 import {
   changeFromEtcd,
@@ -48,6 +49,18 @@ export async function* inSteps(
 export function* leasesInSteps(leases: readonly ImportedLease[]): Generator<ImportAction> {
   for (let start = 0; start < leases.length; start += stepLeases)
     yield { kind: 'leases', leases: leases.slice(start, start + stepLeases) };
+}
+
+/** Decodes an entry of the bucket `key`. A restore that bumps the revision leaves an empty one, which is no change. */
+export function changeOf({ key, value }: Entry): ImportedChange | undefined {
+  if (value.length === 0) return undefined;
+  const isDeletion = key.length === revisionKeyBytes + 1;
+  if (!isDeletion && key.length !== revisionKeyBytes) throw new RangeError('a revision has a wrong length');
+  const modRevision = countOf(key.readBigUInt64BE());
+  const change = changeFromEtcd(KeyValue.decode(value));
+  if (isDeletion !== (change.version === 0) || (!isDeletion && change.modRevision !== modRevision))
+    throw new RangeError(`an entry does not match its revision ${modRevision}`);
+  return isDeletion ? { ...change, modRevision } : change;
 }
 
 /** The content of a snapshot of etcd, or of the database of a member. All methods throw if it is damaged. */
@@ -92,18 +105,11 @@ export class EtcdDatabase {
 
   /** What has survived the last compaction, and all changes since, in their order. */
   async *changes(): AsyncGenerator<ImportedChange> {
-    for await (const { key, value } of this.bolt.entries('key')) {
-      // A restore that bumps the revision leaves an empty entry.
-      if (value.length === 0) continue;
-      const isDeletion = key.length === revisionKeyBytes + 1;
-      if (!isDeletion && key.length !== revisionKeyBytes)
-        throw new RangeError('a revision has a wrong length');
-      const modRevision = countOf(key.readBigUInt64BE());
-      const change = changeFromEtcd(KeyValue.decode(value));
-      if (isDeletion !== (change.version === 0) || (!isDeletion && change.modRevision !== modRevision))
-        throw new RangeError(`an entry does not match its revision ${modRevision}`);
-      yield { ...change, modRevision };
-    }
+    for await (const entries of this.bolt.leaves('key'))
+      for (const entry of entries) {
+        const change = changeOf(entry);
+        if (change !== undefined) yield change;
+      }
   }
 
   async leases(): Promise<ImportedLease[]> {

@@ -1,4 +1,3 @@
-import { encodeCommand } from '../state/codec/command.js';
 import { importStepProblem, type ImportAction, type ImportStep } from '../state/import-steps.js';
 import type { KeyValueStateMachine } from '../state/machine.js';
 import { inSteps, leasesInSteps, type EtcdDatabase } from './database.js';
@@ -21,10 +20,11 @@ export function importerInto(
     };
     const invalid = importStepProblem(step);
     if (invalid !== undefined) throw new RangeError(invalid);
-    const command = encodeCommand(step);
-    const [result] = state.apply((state.applied ?? -1) + 1, [command]);
+    const result = state.applyImport(step);
     if (result?.kind === 'administered' && result.problem !== undefined) throw new RangeError(result.problem);
-    await onStep?.((bytes += command.length));
+    if (action.kind === 'changes')
+      for (const { key, value } of action.changes) bytes += key.length + value.length;
+    await onStep?.(bytes);
   };
 }
 

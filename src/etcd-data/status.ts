@@ -1,6 +1,6 @@
 import crc32c from 'crc-32/crc32c.js';
 import { toBinaryString } from '../runtime/bytes.js';
-import type { EtcdDatabase } from './database.js';
+import { changeOf, type EtcdDatabase } from './database.js';
 import { TextSet } from '../runtime/text-map.js';
 
 /** What `etcdutl snapshot status` reports, with its field names. */
@@ -14,16 +14,21 @@ export interface DatabaseStatus {
 
 export async function statusOf(database: EtcdDatabase): Promise<DatabaseStatus> {
   const { bolt } = database;
-  let [hash, revision] = [0, 0];
+  const keys = new TextSet();
+  let hash = 0;
+  let revision = 0;
   for (const name of bolt.bucketNames) {
     hash = crc32c.bstr(name, hash);
-    for await (const { key, value } of bolt.entries(name)) {
-      hash = crc32c.buf(value, crc32c.buf(key, hash));
-      if (name === 'key') revision = Number(key.readBigUInt64BE());
+    for await (const entries of bolt.leaves(name)) {
+      for (const entry of entries) {
+        hash = crc32c.buf(entry.value, crc32c.buf(entry.key, hash));
+        if (name !== 'key') continue;
+        revision = Number(entry.key.readBigUInt64BE());
+        const change = changeOf(entry);
+        if (change !== undefined) keys[change.version === 0 ? 'delete' : 'add'](change.key);
+      }
     }
   }
-  const keys = new TextSet();
-  for await (const { key, version } of database.changes()) keys[version === 0 ? 'delete' : 'add'](key);
   const version = (await database.fields('meta')).get('storageVersion');
   return {
     hash: hash >>> 0,

@@ -19,6 +19,7 @@ import { withPrefixUses } from './codec/administration-wire.js';
 import { commandProblem } from './command-check.js';
 import { digestOf } from './digest.js';
 import { historyOf, type HistoryName } from './history-id.js';
+import type { ImportStep } from './import-steps.js';
 import { foundersOf, type KeyValueStateOptions } from './machine-options.js';
 import type { VersionedStore } from './mvcc/store.js';
 import { valueLengthOf, type GetOperation, type Result } from './operation.js';
@@ -45,7 +46,7 @@ import { State } from './state.js';
 import type { StateStore } from './store.js';
 import { latestVersion, type StateVersion } from './versions.js';
 import { applyWrite, recordedResultOf } from './writes/apply.js';
-import { decodeEntry, type Entry } from './writes/entry.js';
+import { decodeEntry, noIssuer, type Entry } from './writes/entry.js';
 
 export type { ApplyObserver, KeyValueStateOptions } from './machine-options.js';
 
@@ -181,6 +182,12 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
    */
   apply(slot: Slot, commands: readonly Uint8Array[]): Result[] {
     return atOnce(this.#applySlot(slot, commands, decodeSlot(commands), undefined));
+  }
+
+  /** Applies a step as the next slot. A restore has no log, so it need not encode its commands. */
+  applyImport(command: ImportStep): Result | undefined {
+    const entry: Entry = { kind: 'other', command, issuer: noIssuer };
+    return atOnce(this.#applySlot((this.#applied ?? -1) + 1, [], [entry], undefined))[0];
   }
 
   applyInSlices(slot: Slot, commands: readonly Uint8Array[], budget: SliceBudget): SlotWork<Result> {

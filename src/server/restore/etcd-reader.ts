@@ -3,6 +3,7 @@ import { EtcdDatabase } from '../../etcd-data/database.js';
 import { withFile } from '../../etcd-data/file.js';
 import { loadDatabase } from '../../etcd-data/load.js';
 import { ownBucket } from '../../etcd-data/messages.js';
+import { hashFile } from '../../nodejs/file-hash.js';
 import { errorMessage } from '../../runtime/errors.js';
 import type { Files } from '../../runtime/files.js';
 import { historyOf } from '../../state/history-id.js';
@@ -53,10 +54,10 @@ export class EtcdReader implements SnapshotReader {
     };
   }
 
-  async load({ state, afterStep }: LoadTarget, { hashCheck }: LoadOptions): Promise<Loaded> {
+  async load(target: LoadTarget, { hashCheck }: LoadOptions): Promise<Loaded> {
     const { path, file } = this;
     try {
-      const database = await EtcdDatabase.open(file, hashCheck !== 'skipped');
+      const database = await EtcdDatabase.open(file, false);
       const isOwn = await database.isOwn();
       if (!database.bolt.hasHash && hashCheck === 'required')
         throw new SnapshotError(
@@ -64,14 +65,34 @@ export class EtcdReader implements SnapshotReader {
         );
       if (!database.bolt.hasHash && isOwn && hashCheck === undefined)
         throw new RangeError('its hash is missing');
-      await loadDatabase(state, database, afterStep);
-      return { digest: state.digest(), isOwn };
+      if (database.bolt.hasHash && hashCheck !== 'skipped') await loadVerified(target, database, path);
+      else await loadDatabase(target.state, database, target.afterStep);
+      return { digest: target.state.digest(), isOwn };
     } catch (error) {
       const isOfSystem = error instanceof Error && 'syscall' in error;
       throw isExplained(error) || error instanceof UnsupportedSnapshot || isOfSystem
         ? error
         : damaged(path, errorMessage(error));
     }
+  }
+}
+
+/** Another thread checks the hash during the load. A wrong hash ends the load, and replaces any error that the damage has caused there. */
+async function loadVerified(
+  { state, afterStep }: LoadTarget,
+  database: EtcdDatabase,
+  path: string,
+): Promise<void> {
+  const failure = new AbortController();
+  const verified = database.bolt.verifyHash((bytes) => hashFile({ path, bytes }));
+  verified.catch((error: unknown) => failure.abort(error));
+  try {
+    await loadDatabase(state, database, (bytes) => {
+      failure.signal.throwIfAborted();
+      return afterStep(bytes);
+    });
+  } finally {
+    await verified;
   }
 }
 

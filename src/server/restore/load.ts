@@ -5,6 +5,7 @@ import type { Member } from '../../replicated-log/peer-registry.js';
 import { defaultSessionParameters } from '../../state/limits.js';
 import { KeyValueStateMachine } from '../../state/machine.js';
 import { usedBytes } from '../../state/quota.js';
+import { BackgroundCommits } from './commits.js';
 import { explained, SnapshotError } from './errors.js';
 import type { Loaded, LoadOptions } from './reader.js';
 import { withReader } from './saved-file.js';
@@ -30,11 +31,13 @@ export async function loadSnapshot(
 ): Promise<LoadedSnapshot> {
   const { path, group, opened, newerPaths = [] } = options;
   const state = new KeyValueStateMachine({ sessionParameters: defaultSessionParameters, members });
-  const target = { state, scratch, afterStep: keepingSteps(state, options, scratch) };
+  const commits = scratch && new BackgroundCommits(new StateKeeper({ ...scratch, state }));
+  const target = { state, scratch, afterStep: keepingSteps(state, options, commits) };
   const isWhole = group === undefined && opened === undefined && newerPaths.length === 0;
-  const loaded = isWhole
-    ? await explained(path, () => withReader(path, (reader) => reader.load(target, options)))
-    : await loadSelection(target, options, members);
+  const loading: Promise<Omit<LoadedSnapshot, 'state'>> = isWhole
+    ? explained(path, () => withReader(path, (reader) => reader.load(target, options)))
+    : loadSelection(target, options, members);
+  const loaded = await loading.finally(() => commits?.finish());
   return { ...loaded, state };
 }
 
@@ -42,14 +45,14 @@ export async function loadSnapshot(
 function keepingSteps(
   state: KeyValueStateMachine,
   { path, onProgress }: LoadOptions,
-  scratch: StateFileOptions | undefined,
+  commits: BackgroundCommits | undefined,
 ): (bytes: number) => Promise<void> {
   const limitBytes = Math.floor(heapShare * usableHeapBytes());
-  const keeper = scratch && new StateKeeper({ ...scratch, state });
   return async (bytes) => {
     onProgress?.(bytes, 'reading');
-    if (keeper?.isDue === true) await keeper.commit();
-    if (keeper?.isInCharge === true || usedBytes(state.versions) + state.historyBytes <= limitBytes) return;
+    await commits?.afterStep();
+    if (commits?.keeper.isInCharge === true || usedBytes(state.versions) + state.historyBytes <= limitBytes)
+      return;
     throw new SnapshotError(
       `${path} needs more than ${limitBytes} bytes of memory; raise --max-old-space-size in NODE_OPTIONS, also for the replicas`,
     );

@@ -39,7 +39,7 @@ export type Entry =
   | { readonly kind: 'other'; readonly command: Exclude<Command, WriteCommand>; readonly issuer: Issuer };
 
 /** Stands for the issuer of a command that has none. */
-const noIssuer: Issuer = { fence: 0, user: '' };
+export const noIssuer: Issuer = { fence: 0, user: '' };
 
 const optionalSession = (reader: Reader, tag: number): Session | undefined =>
   reader.isNext(tag) ? reader.message(tag, readSession) : undefined;
