@@ -76,7 +76,7 @@ const clearLine = '\r\u001b[2K';
 
 /** A line that is replaced in place. It never reaches the last column: a wrapped line would scroll with each update. */
 export class ProgressLine {
-  #isShown = false;
+  #shown = '';
 
   constructor(
     private readonly stream: {
@@ -89,8 +89,8 @@ export class ProgressLine {
   /** An empty text removes the line. */
   show(text: string): void {
     const { stream } = this;
-    if (!stream.isTTY || (text === '' && !this.#isShown)) return;
-    this.#isShown = text !== '';
+    if (!stream.isTTY || text === this.#shown) return;
+    this.#shown = text;
     stream.write(clearLine + clip(printable(text), (stream.columns || lineWidth) - 1));
   }
 }

@@ -51,7 +51,7 @@ export class Rehearsal {
   }
 
   /** Returns the number of keys. @throws SnapshotError */
-  async restore(file: SavedFile): Promise<number> {
+  async restore(file: SavedFile, onProgress?: (bytes: number) => void): Promise<number> {
     const { keys } = await restoreSnapshot({
       path: file.path,
       opened: file,
@@ -60,7 +60,10 @@ export class Rehearsal {
       // The replica is never started.
       peers: [{ id: 1, address: 'localhost:2380' }],
       engine: defaultEngine,
-      onProgress: () => this.signal.throwIfAborted(),
+      onProgress: (bytes, phase) => {
+        this.signal.throwIfAborted();
+        if (phase === 'reading') onProgress?.(bytes);
+      },
     });
     return keys;
   }

@@ -5,6 +5,7 @@ import type { Command } from 'commander';
 import { LatestStates } from '../../server/archive/latest.js';
 import { call, type ClientFlags } from '../client.js';
 import { CommandFailure, storageFailure, type ExitCode } from '../errors.js';
+import { formatSize } from '../format.js';
 import { refused } from '../shards/calls.js';
 import { exists, fileFailure, withProgress, type ShowProgress } from '../snapshot/commands.js';
 import type { Terminal } from '../terminal.js';
@@ -79,7 +80,7 @@ async function verify(directory: string, comparesLive: boolean, context: Context
 
   show('restoring');
   const restoreStartMs = performance.now();
-  const keys = await rehearsal.restore(latest.file);
+  const keys = await rehearsal.restore(latest.file, (bytes) => show(`restoring: ${formatSize(bytes)}`));
   const restoreMs = Math.round(checkMs + performance.now() - restoreStartMs);
 
   show('comparing');

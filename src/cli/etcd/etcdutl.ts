@@ -1,15 +1,16 @@
 import type { Command } from 'commander';
 import { apiVersion } from '../../api/etcd/maintenance.js';
+import type { ReadableFile } from '../../etcd-data/bolt-reader.js';
 import { EtcdDatabase } from '../../etcd-data/database.js';
 import { withFile } from '../../etcd-data/file.js';
 import { statusOf, type DatabaseStatus } from '../../etcd-data/status.js';
 import { defaultEngine, version as synodVersion } from '../../server/defaults.js';
 import { newMemberDirectory } from '../../server/layout.js';
-import { restoreSnapshot } from '../../server/restore/restore.js';
+import { restoreSnapshot, type RestoreOptions } from '../../server/restore/restore.js';
 import { exitCodes, storageFailure, wrongUsage, type ExitCode } from '../errors.js';
-import { describeSystemError } from '../format.js';
+import { describeSystemError, formatSize } from '../format.js';
 import { joinLines } from '../layout.js';
-import { fileFailure } from '../snapshot/commands.js';
+import { fileFailure, withProgress, type ShowProgress } from '../snapshot/commands.js';
 import { printResult, type Terminal } from '../terminal.js';
 import { clusterTokenOf, dataDirectoryOf, initialMembers, ownMember } from './members.js';
 import { Settings } from './settings.js';
@@ -39,7 +40,7 @@ export async function restoreCommand(
   if (instead !== undefined) terminal.note(`--wal-dir has no effect: ${instead}`);
   const peers = initialMembers(settings);
   const dataDirectory = dataDirectoryOf(settings);
-  const { keys, revision } = await restoreSnapshot({
+  const options: RestoreOptions = {
     ...{ path, peers, bumpRevision },
     dataDirectory: await newMemberDirectory(dataDirectory).catch((error: unknown) => {
       throw fileFailure(error, path);
@@ -48,7 +49,13 @@ export async function restoreCommand(
     engine: defaultEngine,
     clusterToken: clusterTokenOf(settings),
     hashCheck: settings.isOn('skip-hash-check') ? 'skipped' : 'required',
-  }).catch((error: unknown) => {
+  };
+  const { keys, revision } = await withProgress({}, terminal, (show) =>
+    restoreSnapshot({
+      ...options,
+      onProgress: (bytes, phase) => show(`${phase === 'reading' ? 'read' : 'wrote'} ${formatSize(bytes)}`),
+    }),
+  ).catch((error: unknown) => {
     throw fileFailure(error, path);
   });
   terminal.note(`restored ${keys} keys at revision ${revision} to ${dataDirectory}`);
@@ -97,6 +104,20 @@ function linesOf(
   return [rule, row(titles), rule, row(cells), rule];
 }
 
+async function readStatus(file: ReadableFile, show: ShowProgress): Promise<DatabaseStatus> {
+  let verb = 'hashed';
+  let bytes = 0;
+  const read: ReadableFile['read'] = (offset, length) => {
+    bytes = Math.min(bytes + length, file.bytes);
+    show(`${verb} ${formatSize(bytes)} of ${formatSize(file.bytes)}`);
+    return file.read(offset, length);
+  };
+  const database = await EtcdDatabase.open({ bytes: file.bytes, read });
+  verb = 'read';
+  bytes = 0;
+  return statusOf(database);
+}
+
 /** @throws CommandFailure */
 export async function statusCommand(
   path: string,
@@ -105,12 +126,10 @@ export async function statusCommand(
   command: Command,
 ): Promise<ExitCode> {
   const { writeOut } = command.optsWithGlobals<{ readonly writeOut: string }>();
-  const status = await withFile(path, async (file) => statusOf(await EtcdDatabase.open(file))).catch(
-    (error: unknown) => {
-      throw storageFailure(
-        `${path} is not an intact snapshot in etcd's format: ${describeSystemError(error)}`,
-      );
-    },
-  );
+  const status = await withProgress({}, terminal, (show) =>
+    withFile(path, (file) => readStatus(file, show)),
+  ).catch((error: unknown) => {
+    throw storageFailure(`${path} is not an intact snapshot in etcd's format: ${describeSystemError(error)}`);
+  });
   return printResult(terminal, { json: writeOut === 'json' }, status, joinLines(linesOf(status, writeOut)));
 }
