@@ -1,6 +1,11 @@
 /** `synod/server`: embeddable replicas, and the bare Paxos and OmniPaxos libraries. */
 
-export { startReplica, type JoinClusterOptions, type StartReplicaOptions } from './start-replica.js';
+export {
+  startReplica,
+  type JoinClusterOptions,
+  type SingleReplicaOptions,
+  type StartReplicaOptions,
+} from './start-replica.js';
 export type { RunningReplica } from './services/client-services.js';
 export { startPrimaryBackup, type StartPrimaryBackupOptions } from './start-primary-backup.js';
 export {

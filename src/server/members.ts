@@ -52,6 +52,7 @@ const duplicateOf = <Value>(values: readonly Value[]): Value | undefined =>
  * @throws OptionsError
  */
 export function checkMembers(options: readonly MemberOption[], me: number): readonly Member[] {
+  if (!Array.isArray(options)) throw new OptionsError('peers must be an array of { id, address }');
   const members = options.map(checkMember);
   const duplicateId = duplicateOf(members.map(({ id }) => id));
   if (duplicateId !== undefined)

@@ -40,6 +40,9 @@ export interface StartReplicaOptions extends ReplicaProcessOptions {
   readonly sessionParameters?: SessionParameters;
 }
 
+/** Options of a replica that is a cluster by itself, for tests. No other replica can join it. */
+export type SingleReplicaOptions = Omit<StartReplicaOptions, 'id' | 'peers'>;
+
 /**
  * Options of a replica that joins a running cluster, and gets an id there. It begins as a learner. With a data directory that has joined
  * before, it continues.

@@ -13,17 +13,18 @@ import { withKnownAddresses } from './deprecated/single-address.js';
 import { engineNamed } from './engines.js';
 import { joinCluster, searchMembers } from './join.js';
 import { moveWhenRaised } from './member-move.js';
+import { OptionsError } from './members.js';
 import { Node } from './node.js';
-import type { JoinClusterOptions, StartReplicaOptions } from './options.js';
+import type { JoinClusterOptions, SingleReplicaOptions, StartReplicaOptions } from './options.js';
 import { runningReplica, type RunningReplica } from './services/client-services.js';
 import { servePeer } from './services/peer.js';
 import { checkStateFiles } from './state-file-check.js';
 import { openJoinedStorage, openStorage, type JoinedStorage, type ReplicaStorage } from './storage.js';
 
-export type { JoinClusterOptions, StartReplicaOptions };
+export type { JoinClusterOptions, SingleReplicaOptions, StartReplicaOptions };
 
 /**
- * Starts a replica in this process.
+ * Starts a replica in this process. Without `id`, `peers` and `join`, it is a cluster by itself, by default in memory on a free port.
  * @throws OptionsError if the options cannot work
  * @throws ListenError if the address is taken
  * @throws CredentialsError if a certificate or key cannot be used
@@ -36,10 +37,25 @@ export type { JoinClusterOptions, StartReplicaOptions };
  * ```
  */
 export async function startReplica(
-  options: StartReplicaOptions | JoinClusterOptions,
+  options: StartReplicaOptions | JoinClusterOptions | SingleReplicaOptions = {},
 ): Promise<RunningReplica> {
-  return runReplica(replicaConfig(options));
+  return runReplica(replicaConfig(hasCluster(options) ? options : alone(options)));
 }
+
+/** An option that is present but undefined is a mistake, and must not start a separate cluster. */
+function hasCluster(options: unknown): options is StartReplicaOptions | JoinClusterOptions {
+  if (typeof options !== 'object' || options === null)
+    throw new OptionsError('the options must be an object');
+  return ['id', 'peers', 'join', 'peerAddress'].some((name) => name in options);
+}
+
+const alone = (options: SingleReplicaOptions): StartReplicaOptions => ({
+  // The id that is derived from the members would be the same for all such clusters.
+  ...(options.dataDirectory === undefined && { clusterId: realRandom.hex(16) }),
+  ...options,
+  id: 1,
+  peers: [{ id: 1, address: '127.0.0.1:0' }],
+});
 
 /** Like `startReplica`, with a configuration that is already validated. */
 export async function runReplica(config: ReplicaConfig): Promise<RunningReplica> {

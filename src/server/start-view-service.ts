@@ -45,6 +45,7 @@ export interface RunningViewService {
   readonly address: string;
   view(): ViewReport;
   close(): Promise<void>;
+  [Symbol.asyncDispose](): Promise<void>;
 }
 
 /**
@@ -74,16 +75,18 @@ export async function startViewService(options: StartViewServiceOptions): Promis
   const address = await server.listen(parseAddress(options.address), tls);
   views.start();
   logger.info('listening', 'listening', { address: formatAddress(address) });
+  const close = async (): Promise<void> => {
+    views.close();
+    await server.close(closeGraceMs);
+  };
   return {
     address: formatAddress(address),
     view: () => {
       const { view, isAcknowledged, isBackupReady, unavailableReason } = views.state;
       return { ...view, isAcknowledged, isBackupReady, trouble: unavailableReason };
     },
-    close: async () => {
-      views.close();
-      await server.close(closeGraceMs);
-    },
+    close,
+    [Symbol.asyncDispose]: close,
   };
 }
 
