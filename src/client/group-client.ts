@@ -35,7 +35,8 @@ export class GroupClient {
       onHeld: (prefix) => this.#sessions.separate(prefix),
     });
     this.#sessions = new PrefixSessions(
-      () => new ClientSession(() => this.#openSession(), options.sequenceWindow),
+      (windowLimit) =>
+        new ClientSession(() => this.#openSession(), Math.min(windowLimit, options.sequenceWindow)),
     );
   }
 

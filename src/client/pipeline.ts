@@ -9,6 +9,9 @@ import { framesOf, groupBySession } from './frames.js';
 /** Opens Pipeline streams to one replica. The operations of a stream are for one cluster; see `CallOptions.clusterId`. */
 export type OpenPipeline = (clusterId: string | undefined) => OpenDuplex<OperationFrame, ResultFrame>;
 
+/** A timer that is later than this shows that the process has stalled. */
+const stallMs = 20;
+
 const failure = (code: CallCode, message: string): CallError =>
   new CallError({ code, reason: 'UNKNOWN', message });
 
@@ -57,8 +60,10 @@ export class Pipeline {
 /** An operation without an outcome. */
 class PendingOperation {
   tag = 0;
-  /** The time that is left when it is sent. */
+  /** As sent to the replica; 0 before that. */
   timeoutMs = 0;
+  /** The limit for extensions of the deadline. */
+  #latestMs: number;
   isAbandoned = false;
   /** The listener on its own signal; undefined if the stream listens for it. */
   cancel: (() => void) | undefined;
@@ -67,10 +72,27 @@ class PendingOperation {
     readonly operation: Operation,
     readonly session: Session | undefined,
     readonly options: CallOptions,
-    readonly deadlineMs: number,
+    public deadlineMs: number,
     readonly resolve: (result: Result) => void,
     readonly reject: (error: CallError) => void,
-  ) {}
+  ) {
+    const { timeoutMs, longestTimeoutMs = timeoutMs } = options;
+    this.#latestMs = deadlineMs - timeoutMs + longestTimeoutMs;
+  }
+
+  /** The timeout counts from here, because the turn in which thousands of operations begin can outlast it. */
+  onSend(nowMs: number): void {
+    const timeoutMs = Math.min(this.options.timeoutMs, this.#latestMs - nowMs);
+    this.deadlineMs = nowMs + timeoutMs;
+    this.timeoutMs = timeoutOnWire(timeoutMs);
+  }
+
+  /** Extends an expired timeout once, because the result may have arrived while this process was too busy to read it. */
+  onStall(nowMs: number, stalledMs: number): void {
+    if (this.deadlineMs > nowMs) return;
+    this.deadlineMs = Math.min(this.#latestMs, nowMs + Math.min(stalledMs, this.options.timeoutMs));
+    if (this.timeoutMs > 0) this.#latestMs = this.deadlineMs;
+  }
 
   settle(outcome: Result | Error): void {
     if (this.cancel !== undefined) this.options.signal?.removeEventListener('abort', this.cancel);
@@ -175,7 +197,7 @@ class OperationStream {
     this.#unsent = [];
     for (const operation of unsent) if (operation.isAbandoned) this.#release(operation);
     const nowMs = this.#clock.now();
-    for (const operation of unsent) operation.timeoutMs = timeoutOnWire(operation.deadlineMs - nowMs);
+    for (const operation of unsent) operation.onSend(nowMs);
     const groups = groupBySession(unsent.filter(({ isAbandoned }) => !isAbandoned));
     for (const frame of groups.flatMap(framesOf)) this.#stream.send(frame);
   }
@@ -198,13 +220,15 @@ class OperationStream {
   #watch(deadlineMs: number): void {
     if (this.#deadline !== undefined && this.#deadline.atMs <= deadlineMs) return;
     this.#deadline?.timer.cancel();
-    const timer = this.#clock.timer(deadlineMs - this.#clock.now(), () => this.#checkDeadlines());
+    const timer = this.#clock.timer(deadlineMs - this.#clock.now(), () => this.#checkDeadlines(deadlineMs));
     this.#deadline = { atMs: deadlineMs, timer };
   }
 
-  #checkDeadlines(): void {
+  #checkDeadlines(dueMs: number): void {
     this.#deadline = undefined;
     const nowMs = this.#clock.now();
+    const lateMs = nowMs - dueMs;
+    if (lateMs > stallMs) for (const operation of this.#operations) operation?.onStall(nowMs, lateMs);
     let nextMs = Infinity;
     this.#abandonIf(({ deadlineMs }) => {
       if (deadlineMs > nowMs) nextMs = Math.min(nextMs, deadlineMs);

@@ -9,6 +9,9 @@ import { quotaCountLimit } from '../state/limits.js';
 /** Ends the wait for a sequence. The write was not sent, and must choose its session again. */
 export const sessionReplaced = new Error('the session was replaced');
 
+/** More writes to a held prefix would only time out at the replica, and their retries would use up its rate. */
+const heldWindow = 256;
+
 export class PrefixSessions {
   /** Includes the replaced ones, whose writes may still run. */
   readonly #all: ClientSession[] = [];
@@ -16,7 +19,7 @@ export class PrefixSessions {
   readonly #held: { readonly prefix: string; readonly session: ClientSession }[] = [];
   #usual: ClientSession;
 
-  constructor(private readonly create: () => ClientSession) {
+  constructor(private readonly create: (windowLimit: number) => ClientSession) {
     this.#usual = this.#add();
   }
 
@@ -33,9 +36,11 @@ export class PrefixSessions {
   /** The other keys get a new session too, because writes to the prefix already occupy theirs. */
   separate(prefix: string): void {
     if (this.#held.length === quotaCountLimit || this.#held.some((held) => held.prefix === prefix)) return;
-    this.#held.push({ prefix, session: this.#add() });
+    this.#held.push({ prefix, session: this.#add(heldWindow) });
     this.#held.sort((one, other) => other.prefix.length - one.prefix.length);
-    this.#usual.opened?.window.rejectWaiting(sessionReplaced);
+    // Without an opened session no write was sent, and replacing it would only restart all that wait.
+    if (this.#usual.opened === undefined) return;
+    this.#usual.opened.window.rejectWaiting(sessionReplaced);
     this.#usual = this.#add();
   }
 
@@ -43,8 +48,8 @@ export class PrefixSessions {
     for (const session of this.#all) session.invalidate(ended);
   }
 
-  #add(): ClientSession {
-    const session = this.create();
+  #add(windowLimit = Infinity): ClientSession {
+    const session = this.create(windowLimit);
     this.#all.push(session);
     return session;
   }

@@ -16,7 +16,7 @@ export interface CallOptions {
   readonly isFailover?: boolean | undefined;
   /** Whether the outcome of an earlier attempt is unknown. */
   readonly mayHaveExecuted?: boolean | undefined;
-  /** Replaces `timeoutMs` for a write that cannot be sent again after a timeout. */
+  /** The limit to which `timeoutMs` may be extended: after a stall of this process, or for a write that cannot be sent again. */
   readonly longestTimeoutMs?: number | undefined;
 }
 

@@ -64,6 +64,33 @@ describe('the pipeline of a clerk', () => {
     stream.events.onMessage({ results: [{ tag, outcome }], leader, members: 0 });
   const found = (value: string): Result => ({ kind: 'get', value, found: true });
 
+  /** Lets time pass without running timers, as in a process that is busy. */
+  const stall = (ms: number) => {
+    const now = clock.now.bind(clock);
+    clock.now = () => now() + ms;
+  };
+
+  it('reads the results that have arrived during a stall before it times out', async () => {
+    const [answered, silent] = ['a', 'b'].map((key) =>
+      execute(get(key), undefined, { longestTimeoutMs: 8000 }),
+    );
+    await turn();
+    stall(500);
+    await turn(timeoutMs);
+    answer(streams[0]!, 1, found('of a'));
+    expect(await answered!.promise).to.deep.equal(found('of a'));
+    await turn(timeoutMs);
+    expect(silent!.outcome).to.equal('rejected');
+  });
+
+  it('counts a timeout from the end of a long turn, within the time of the call', async () => {
+    execute(get('a'), undefined, { longestTimeoutMs: 8000 });
+    execute(get('b'), undefined, { longestTimeoutMs: 1200 });
+    stall(900);
+    await turn();
+    expect(streams[0]!.frames[0]!.operations.map((sent) => sent.timeoutMs)).to.deep.equal([1000, 300]);
+  });
+
   it('sends the operations of one turn in one frame, and returns to each its own result', async () => {
     const calls = [
       execute(get('a')),

@@ -120,6 +120,27 @@ describe('The write rate of a prefix', () => {
       expect(openSessions(), 'only that of replica 1').to.equal(1);
     });
 
+  it('drops the writes of a stream whose time is over, and gets few at once from a clerk', async () => {
+    const cluster = await FloodedCluster.of('omnipaxos', 1, 1e9);
+    const clerk = cluster.clerk();
+    await setRate(cluster, 1);
+    await cluster.run(clerk.put('/flood/large', 'v'.repeat(100_000)));
+    await cluster.pass(100);
+    // The second write keeps the stream open.
+    const expired = clerk.put('/flood/expired', 'v', { timeoutMs: 100 }).catch(() => undefined);
+    const kept = clerk.put('/flood/kept', 'v');
+    await cluster.run(expired);
+    const later = Array.from({ length: 400 }, () => clerk.put('/flood/later', 'v'));
+    await cluster.pass(150);
+    const waiting = cluster.replica(cluster.proposer).queue.heldBack()[0]?.requests;
+    await setRate(cluster, 0);
+    await cluster.run(Promise.all([clerk.put('/other', 'v'), kept, ...later]));
+    expect({ waiting, expired: await cluster.run(clerk.find('/flood/expired')) }).to.deep.equal({
+      waiting: 257,
+      expired: undefined,
+    });
+  });
+
   it('leaves room for the writes that wait for another prefix', async () => {
     const cluster = await FloodedCluster.of('omnipaxos', 1, 1e9);
     await setRate(cluster, 1000);
