@@ -39,7 +39,7 @@ SLOW_TESTS = $(addprefix scenarios/,durability/points durability/state-file dura
   page/diagrams page/shards interop/etcd-runbooks interop/install differential/migrate processes/members page/replica \
   differential/snapshots interop/etcd-command linux/deploy/deploy server/layout.real client/restored-cluster.real \
   processes/primary-backup-dev replica/directory/identity.real server/archive/restore.real page/usage \
-  compatibility/conversion.real processes/backlog
+  compatibility/conversion.real processes/backlog interop/clerk/replaced-product
 LEFT_OUT := $(if $(SYNOD_EXHAUSTIVE),,%.soak.test.ts \
   $(shell printf '%%/%s.test.ts\n' $(SLOW_TESTS) | awk -v seed='$(SYNOD_SEED)' '(NR + int(seed / 1000)) % 5'))
 

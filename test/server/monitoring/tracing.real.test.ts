@@ -92,8 +92,10 @@ describe('traces', () => {
     const viewService = keep(await startViewService({ address: '127.0.0.1:0', deadPings: 100 })).address;
     const address = `127.0.0.1:${(await freePorts(1))[0]}`;
     keep(await startPrimaryBackup({ address, peerListen: '127.0.0.1:0', viewService, tracing: tracing(1) }));
-    await clerkOf([address]).put('a', 'b');
-    await received(`${service}/Put(queue agree apply)`);
+    const clerk = clerkOf([address]);
+    await clerk.put('a', 'b');
+    await Promise.all([clerk.put('a', 'b'), clerk.put('c', 'd')]);
+    await received(`${service}/Pipeline.Put(queue agree apply)`);
   });
 
   it('are dropped with a warning if the receiver refuses them', async () => {
