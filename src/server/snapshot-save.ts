@@ -10,7 +10,7 @@ import { isKeepalive, type SnapshotChunk } from '../replicated-log/snapshot-chun
 import { chunkFromWire } from '../replicated-log/wire.js';
 import { parseAddress } from '../rpc/address.js';
 import { CallError } from '../rpc/call-error.js';
-import { streamCall } from '../rpc/channel.js';
+import { openQuietChannel, streamCall } from '../rpc/channel.js';
 import { openClientChannel, type ClientCredentials } from '../rpc/client-channel.js';
 import type { Timer } from '../runtime/clock.js';
 import { defaultSessionParameters } from '../state/limits.js';
@@ -79,7 +79,8 @@ async function saveFrom(
   scratch?: StateFileOptions,
 ): Promise<SavedSnapshot> {
   const { path, credentials = {}, timeoutMs, signal, onProgress } = options;
-  const channel = openClientChannel(parseAddress(endpoint), credentials);
+  // Another replica would have to start again, so a short silence must not end the transfer.
+  const channel = openClientChannel(parseAddress(endpoint), credentials, [], openQuietChannel);
   // Within `AbortSignal.any`, Node.js 20 can garbage collect an `AbortSignal.timeout`, which then never fires.
   const timeout = new AbortController();
   const startTimer = (): Timer => realClock.timer(timeoutMs, () => timeout.abort());

@@ -10,6 +10,7 @@ import { queryToWire } from '../../client/store-wire.js';
 import { parseAddress } from '../../rpc/address.js';
 import type { OpenDuplex } from '../../rpc/call.js';
 import { streamTo } from '../../rpc/channel.js';
+import { openQuietChannel } from '../../rpc/channel.js';
 import { openClientChannel } from '../../rpc/client-channel.js';
 import { toBinaryString } from '../../runtime/bytes.js';
 import type { KeyChange, Revisions } from '../../server/archive/changes.js';
@@ -93,7 +94,7 @@ export async function readLiveChanges(
     return events.length === 0 ? Number(header?.revision) >= toRevision : position.next > toRevision;
   };
   for (let count = 0; count < watchesLimit && endpoints[0] !== undefined; count += 1) {
-    const channel = openClientChannel(parseAddress(endpoints[0]), credentials);
+    const channel = openClientChannel(parseAddress(endpoints[0]), credentials, [], openQuietChannel);
     const open = streamTo(channel, WatchService.watch, undefined);
     const last = await watchUntil(open, watchRequest(keys, position.next), take, flags.timeout, signal);
     channel.close();
