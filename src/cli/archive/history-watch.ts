@@ -9,8 +9,7 @@ import {
 import { queryToWire } from '../../client/store-wire.js';
 import { parseAddress } from '../../rpc/address.js';
 import type { OpenDuplex } from '../../rpc/call.js';
-import { streamTo } from '../../rpc/channel.js';
-import { openQuietChannel } from '../../rpc/channel.js';
+import { openQuietChannel, streamTo } from '../../rpc/channel.js';
 import { openClientChannel } from '../../rpc/client-channel.js';
 import { toBinaryString } from '../../runtime/bytes.js';
 import type { KeyChange, Revisions } from '../../server/archive/changes.js';
