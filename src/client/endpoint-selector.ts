@@ -28,7 +28,10 @@ export interface EndpointCursor {
 
 export interface ReplicaConnection {
   readonly address: string;
-  /** Rejects with `CallError`. */
+  /**
+   * Rejects with `CallError`.
+   * @internal Its types would add the whole state machine to the declarations of the client's package.
+   */
   readonly execute: Call<Request, Result>;
   /** Undefined if the engine has none. */
   readonly store?: StoreConnection;

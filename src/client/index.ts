@@ -13,11 +13,11 @@ export type { ListOptions, ReadOptions, WatchOptions } from './store-client.js';
 export type {
   Bytes,
   Change,
+  Comparison,
   Condition,
   Entry,
   Keys,
   LeaseStatus,
-  Operator,
   Step,
   Transaction,
   TransactionResult,

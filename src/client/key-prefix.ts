@@ -4,6 +4,7 @@ import {
   Entry,
   type Bytes,
   type Change,
+  type Comparison,
   type Condition,
   type EntryFields,
   type Keys,
@@ -84,7 +85,7 @@ export class KeyPrefix {
     return Buffer.concat([this.#bytes, Buffer.from(key)]);
   }
 
-  #condition(condition: Condition): Condition {
+  #condition(condition: Condition | Comparison): Condition | Comparison {
     const binaryKey = this.#addToBytes(condition.binaryKey ?? condition.key);
     // An entry is a valid condition, and spreading it would omit its `value`, which is a getter.
     return { ...condition, ...('value' in condition && { value: condition.value }), binaryKey };

@@ -3,7 +3,7 @@ import type { Clock } from '../runtime/clock.js';
 import { ClerkError } from './errors.js';
 import type { Lease } from './lease.js';
 import type { CallLimits } from './retry-loop.js';
-import type { StoreClient } from './store-client.js';
+import { wasNotRepeated, type StoreClient } from './store-client.js';
 import type { Bytes, Entry, StorePosition } from './store.js';
 import { isHistoryLost } from './watched-cluster.js';
 
@@ -136,11 +136,17 @@ class Contender {
     return new Lock(this.store, lease, request);
   }
 
+  /** Returns undefined if the outcome is unknown. The end of the lease then removes the key, or prevents it. */
   async #enqueue(lease: Lease): Promise<Request | undefined> {
     const key = `${this.name}/${BigInt(lease.id).toString(16)}`;
     const put = { put: key, value: this.options.value ?? '', leaseId: lease.id };
-    const { revision } = await this.store.transact({ then: [put] });
-    return { key, revision };
+    try {
+      const { revision } = await this.store.transact({ then: [put] });
+      return { key, revision };
+    } catch (error) {
+      if (wasNotRepeated(error)) return undefined;
+      throw error;
+    }
   }
 
   /**

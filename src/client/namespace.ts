@@ -31,6 +31,7 @@ export class Namespace {
   readonly #base: BaseClerk;
   readonly #store: StoreClient;
 
+  /** @internal */
   protected constructor(base: BaseClerk, store: StoreClient) {
     this.#base = base;
     this.#store = store;

@@ -9,7 +9,7 @@ import { ClerkError } from './errors.js';
 import { KeyPrefix } from './key-prefix.js';
 import { Lease } from './lease.js';
 import { sessionExpired, type CallLimits, type RetryLoop } from './retry-loop.js';
-import { retryDecision } from './retry-policy.js';
+import { backoffMs, retryDecision } from './retry-policy.js';
 import type {
   Bytes,
   Change,
@@ -215,15 +215,36 @@ export class StoreClient {
   }
 
   async lease(ttlSeconds: number, limits?: CallLimits): Promise<Lease> {
-    const requestedMs = this.#options.clock.now();
     const { grant, renew, revoke } = this.leases;
-    const id = await grant(ttlSeconds, limits);
+    let requestedMs = 0;
+    // A lease that was granted in vain has no keys, and expires.
+    const id = await this.#untilKnown((remaining) => {
+      requestedMs = this.#options.clock.now();
+      return grant(ttlSeconds, remaining);
+    }, limits);
     return new Lease(id, ttlSeconds, {
       ...this.#options,
       requestedMs,
       renew: (timeoutMs) => renew(id, { timeoutMs }),
-      revoke: () => revoke(id),
+      revoke: () => this.#untilKnown((remaining) => revoke(id, remaining)),
     });
+  }
+
+  /** Repeats a write that does no harm if it runs twice, when etcd has left its outcome unknown. */
+  async #untilKnown<Reply>(
+    write: (limits: CallLimits) => Promise<Reply>,
+    limits: CallLimits = {},
+  ): Promise<Reply> {
+    const { clock, closing, random, timeoutMs } = this.#options;
+    const deadlineMs = clock.now() + (limits.timeoutMs ?? timeoutMs);
+    for (let round = 1; ; round += 1) {
+      try {
+        return await write({ ...limits, timeoutMs: deadlineMs - clock.now() });
+      } catch (error) {
+        if (!wasNotRepeated(error) || clock.now() >= deadlineMs) throw error;
+      }
+      await clock.sleep(backoffMs(round, random), closing);
+    }
   }
 
   async #call<Reply>(
@@ -287,6 +308,10 @@ export class StoreClient {
 async function* eachChange(stream: AsyncIterable<WatchedChanges>): AsyncGenerator<Change> {
   for await (const { changes } of stream) yield* changes;
 }
+
+/** Whether a write has ended before its timeout, because etcd could have executed it twice. */
+export const wasNotRepeated = (error: unknown): boolean =>
+  error instanceof ClerkError && error.kind === 'timed-out' && error.reason === 'OUTCOME_UNKNOWN';
 
 const isInFuture = (error: unknown): boolean =>
   error instanceof ClerkError && error.reason === 'REVISION_IN_FUTURE';

@@ -22,6 +22,7 @@ import {
   Entry,
   type Bytes,
   type Change,
+  type Comparison,
   type Condition,
   type Keys,
   type LeaseStatus,
@@ -116,13 +117,14 @@ const compareResults = {
   '>': CompareResult.GREATER,
 };
 
-function conditionToWire(condition: Condition): Compare {
+function conditionToWire(condition: Condition | Comparison): Compare {
   const range = { key: bytesOf(condition.binaryKey ?? condition.key), rangeEnd: noBytes };
   if ('exists' in condition) {
     const result = condition.exists ? CompareResult.GREATER : CompareResult.EQUAL;
     return { ...range, result, target: CompareTarget.VERSION, targetUnion: { $case: 'version', value: 0n } };
   }
-  const common = { ...range, result: compareResults[condition.operator ?? '='] };
+  const { operator = '=' }: Comparison = condition;
+  const common = { ...range, result: compareResults[operator] };
   if ('value' in condition) {
     const value = bytesOf(condition.value);
     return { ...common, target: CompareTarget.VALUE, targetUnion: { $case: 'value', value } };
@@ -220,9 +222,7 @@ export function changesFromWire(response: WatchResponse): WatchedChanges | undef
   if (response.canceled) throw cancelledWatch(response);
   const { created, events, header } = response;
   if (created) return undefined;
-  // etcd sends a backlog in parts, and the header of each part has the present revision of the store.
-  const revision = events.at(-1)?.kv?.modRevision ?? header?.revision ?? 0;
-  return { changes: events.map(changeFromWire), revision: Number(revision) };
+  return { changes: events.map(changeFromWire), revision: Number(header?.revision ?? 0) };
 }
 
 const leaseNotFound = (): CallError =>

@@ -59,22 +59,31 @@ export class Entry implements EntryFields {
   }
 }
 
-export type Operator = '=' | '!=' | '<' | '>';
-
-/** What must hold for a key. The numbers of a missing key are 0, and no comparison of its value holds. */
-export type Condition = {
+interface ComparedKey {
   readonly key: string;
   /** Replaces `key`, for a key that is not UTF-8. */
   readonly binaryKey?: Uint8Array;
+}
+
+/** What must hold for a key. */
+export type Condition = ComparedKey &
+  (
+    | { readonly exists: boolean }
+    | { readonly value: Bytes }
+    /** The key has not changed since this revision. */
+    | { readonly revision: number }
+  );
+
+/** Compares a field of a key with the given one. The numbers of a missing key are 0, and no comparison of its value holds. */
+export type Comparison = ComparedKey & {
+  /** The stored field is the left operand, and values are ordered by their bytes. Default: `=`. */
+  readonly operator?: '=' | '!=' | '<' | '>';
 } & (
-  | { readonly exists: boolean }
-  /** Values are ordered by their bytes. */
-  | { readonly value: Bytes; readonly operator?: Operator }
-  /** With the default operator `=`: the key has not changed since this revision. */
-  | { readonly revision: number; readonly operator?: Operator }
-  | { readonly createRevision: number; readonly operator?: Operator }
-  | { readonly version: number; readonly operator?: Operator }
-);
+    | { readonly value: Bytes }
+    | { readonly revision: number }
+    | { readonly createRevision: number }
+    | { readonly version: number }
+  );
 
 export type Step =
   | {
@@ -93,7 +102,7 @@ export type Step =
 
 export interface Transaction {
   /** Default: none. */
-  readonly if?: readonly Condition[];
+  readonly if?: readonly (Condition | Comparison)[];
   /** Runs if all conditions hold. All changes have the same revision. */
   readonly then: readonly Step[];
   /** Runs otherwise. Default: nothing. */

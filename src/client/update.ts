@@ -3,7 +3,6 @@ import { shareable, withDeadline } from '../runtime/abort.js';
 import { bytes, invalid } from './checks.js';
 import { ClerkError } from './errors.js';
 import type { CallLimits } from './retry-loop.js';
-import { backoffMs } from './retry-policy.js';
 import type { StoreClient } from './store-client.js';
 import { Entry, type Bytes, type Step } from './store.js';
 
@@ -19,6 +18,8 @@ type Entries = (Entry | undefined)[];
 
 export type ComputeOne = (entry: Entry | undefined) => Awaitable<NewValue>;
 export type ComputeAll = (entries: Entries) => Awaitable<readonly NewValue[] | undefined>;
+
+const longestPauseMs = 2000;
 
 interface KeyUpdate {
   readonly key: string;
@@ -46,6 +47,7 @@ export async function updateKeys(
     return { timeoutMs: deadlineMs - clock.now(), ...(signal && { signal }) };
   };
   for (let round = 1; ; round += 1) {
+    const startMs = clock.now();
     const entries = await read(store, keys, remaining());
     const computing = Promise.resolve(compute([...entries]));
     const values = await withDeadline(computing, { clock, deadlineMs, signal: aborted }, notUpdated);
@@ -57,7 +59,10 @@ export async function updateKeys(
     const unchanged = updates.map(({ key, entry }) => ({ key, revision: entry?.revision ?? 0 }));
     const { succeeded, revision } = await store.transact({ if: unchanged, then }, remaining());
     if (succeeded) return updates.map((update) => entryAfter(update, revision));
-    await clock.sleep(Math.min(backoffMs(round, random), Math.max(0, deadlineMs - clock.now())), aborted);
+    // Contenders avoid each other only if their pauses are long in relation to a round.
+    const windowMs = 2 ** round * Math.max(1, clock.now() - startMs);
+    const pauseMs = random.between(0, Math.min(windowMs, longestPauseMs, timeoutMs / 10));
+    await clock.sleep(Math.min(pauseMs, Math.max(0, deadlineMs - clock.now())), aborted);
   }
 }
 

@@ -1,4 +1,4 @@
-import type { Bytes, Condition, Keys, Step, Transaction } from '../../client/store.js';
+import type { Bytes, Comparison, Condition, Keys, Step, Transaction } from '../../client/store.js';
 import { oneKey, withPrefix, type KeyRange } from '../../state/mvcc/key-range.js';
 import type {
   Compare,
@@ -20,11 +20,12 @@ export function rangeOf(keys: Keys): KeyRange {
 
 const relations = { '=': 'equal', '!=': 'not-equal', '<': 'less', '>': 'greater' } as const;
 
-function compareOf(condition: Condition): Compare {
+function compareOf(condition: Condition | Comparison): Compare {
   const range = rangeOf(condition.key);
   if ('exists' in condition)
     return { range, relation: condition.exists ? 'greater' : 'equal', target: 'version', operand: 0 };
-  const relation = relations[condition.operator ?? '='];
+  const { operator = '=' }: Comparison = condition;
+  const relation = relations[operator];
   if ('value' in condition) return { range, relation, target: 'value', operand: binary(condition.value) };
   if ('revision' in condition) return { range, relation, target: 'mod', operand: condition.revision };
   return 'createRevision' in condition

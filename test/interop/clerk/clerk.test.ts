@@ -1,7 +1,9 @@
 import { describeCalls, describeLogins } from './calls.js';
 import { describeOnBothProducts } from './products.js';
+import { describeRecipes } from './recipes.js';
 
 describeOnBothProducts('a clerk', (cluster) => {
   describeCalls(cluster);
+  describeRecipes(cluster);
   describeLogins(cluster);
 });
