@@ -39,7 +39,7 @@ SLOW_TESTS = $(addprefix scenarios/,durability/points durability/state-file dura
   page/diagrams page/shards interop/etcd-runbooks interop/install differential/migrate processes/members page/replica \
   differential/snapshots interop/etcd-command linux/deploy/deploy server/layout.real client/restored-cluster.real \
   processes/primary-backup-dev replica/directory/identity.real server/archive/restore.real page/usage \
-  compatibility/conversion.real processes/backlog interop/clerk/replaced-product
+  compatibility/conversion.real processes/backlog interop/clerk/replaced-product interop/packages
 LEFT_OUT := $(if $(SYNOD_EXHAUSTIVE),,%.soak.test.ts \
   $(shell printf '%%/%s.test.ts\n' $(SLOW_TESTS) | awk -v seed='$(SYNOD_SEED)' '(NR + int(seed / 1000)) % 5'))
 
@@ -106,10 +106,11 @@ $(INSTALLED): package.json package-lock.json .npmrc
 
 # Folders are prerequisites too, so that a deleted source file takes its output with it. `make lint` checks the types.
 # The libraries and fonts of the pages are copied, so that the package does not depend on them.
-$(BUILT): $(INSTALLED) $(shell find src/. gen/. proto/.) $(wildcard tsconfig*.json) bundle.js
+$(BUILT): $(INSTALLED) $(shell find src/. gen/. proto/.) $(wildcard tsconfig*.json bundle*.js)
 	@rm -rf build/src build/gen $@
 	$(TSC) --noCheck -p tsconfig.build.json
 	node bundle.js build/src/cli/main.js
+	node bundle-client.js
 	$(TSC) --noCheck -p src/page/browser
 	$(TSC) --noCheck -p src/diagram/browser
 	$(BIN)/buf build --as-file-descriptor-set -o build/descriptors.binpb
@@ -131,8 +132,8 @@ $(TESTS_BUILT): $(BUILT) $(shell find test/. bench/. -name fixtures -prune -o -t
 	node bundle.js build/test/scenarios/durability/replica-main.js
 	@touch $@
 
-package: build ## pack the npm package into build/
-	npm pack --silent --pack-destination build
+package: build ## pack the npm packages synod and synod-client into build/
+	npm pack --silent --pack-destination build . ./build/synod-client
 
 # At a terminal the cluster gets a process group of its own (set -m): Ctrl-C would otherwise end make by the signal, and hide the
 # exit code. Without a terminal it replaces the shell, so that a signal to make reaches it.
@@ -210,7 +211,7 @@ build/go/.built: $(shell find bench/etcd/. -type f)
 	go build -C bench/etcd -o $(CURDIR)/$(@D)/ . ./load go.etcd.io/etcd/etcdutl/v3
 	@touch $@
 
-build/interop/.built: $(shell find test/interop/. -type f ! -name '*.ts') | build/go/.built build/interop/.shared
+build/interop/.built: $(shell find test/interop/. -type f ! -name '*.ts' ! -path '*/package-tools/*') | build/go/.built build/interop/.shared
 	cd test/interop/go && go build -o $(CURDIR)/build/interop/client .
 	cd test/interop/etcd && go build -o $(CURDIR)/build/interop/etcd/client . && \
 	  go build -o $(CURDIR)/build/interop/etcd/etcdctl go.etcd.io/etcd/etcdctl/v3

@@ -1,15 +1,15 @@
 // Replaces the given compiled program by a bundle with its bytecode, because Node.js needs most of a start to load and compile 800 modules.
-import { readdir, readFile, writeFile } from 'node:fs/promises';
+import { readFile, writeFile } from 'node:fs/promises';
 import { basename, dirname, relative, resolve } from 'node:path';
 import { build } from 'esbuild';
 import { writeCodeCache } from './build/src/nodejs/code-cache.js';
+import { licensesOf, manifestOf } from './bundle-licenses.js';
 
 const entry = process.argv[2];
 const outdir = dirname(entry);
 const outfile = entry.replace(/\.js$/, '.bundle.cjs');
 /** The libraries that every start of a replica loads. */
 const bundled = ['@bufbuild/protobuf', '@grpc/grpc-js', 'commander', 'crc-32', 'pino', 'sorted-btree', 'zod'];
-const manifestOf = async (folder) => JSON.parse(await readFile(`${folder}/package.json`, 'utf8'));
 const { dependencies } = await manifestOf('.');
 
 /**
@@ -93,18 +93,4 @@ await runBundle(new URL('${basename(outfile)}', import.meta.url))?.completion;
 `,
 );
 
-const inputs = Object.keys(metafile.inputs);
-
-/** A package without a license file has its notices at the start of its modules. */
-async function noticeOf(folder) {
-  const { name, version, license } = await manifestOf(folder);
-  const file = (await readdir(folder)).find((entry) => /^licen[cs]e/i.test(entry));
-  const paths =
-    file === undefined ? inputs.filter((path) => path.startsWith(`${folder}/`)) : [`${folder}/${file}`];
-  const texts = await Promise.all(paths.map((path) => readFile(path, 'utf8')));
-  const notices = file === undefined ? texts.map((text) => /^(\/\/.*\n)*/.exec(text)[0]) : texts;
-  return [`==> ${name} ${version}, ${license} <==`, ...new Set(notices)].join('\n');
-}
-
-const folders = new Set(inputs.flatMap((path) => /.*node_modules\/(@[^/]+\/)?[^/]+/.exec(path)?.[0] ?? []));
-await writeFile(`${outdir}/LICENSES.txt`, (await Promise.all([...folders].map(noticeOf))).join('\n'));
+await writeFile(`${outdir}/LICENSES.txt`, await licensesOf(metafile));

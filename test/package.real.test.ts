@@ -7,6 +7,8 @@ import { basename, dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import * as server from '../src/server/index.js';
 import { version } from '../src/server/defaults.js';
+import { freePorts } from './support/free-ports.js';
+import { hangLimitMs } from './support/run-settings.js';
 
 interface Manifest {
   readonly version: string;
@@ -45,14 +47,25 @@ const filesIn = (folder: string, ending: string): string[] =>
     .filter((name) => name.endsWith(ending))
     .map((name) => join(folder, name));
 
-/** Joins the examples in the comments of the type declarations to one program. */
-function commentExamples(installed: string): string {
+/**
+ * Joins the examples in the comments of the type declarations to one program, with free ports in place of theirs. Each runs twice,
+ * because it must not leave anything in its own way.
+ */
+async function commentExamples(installed: string): Promise<string> {
+  const [clientPort] = await freePorts(4);
   const examples = filesIn(installed, '.d.ts')
     .flatMap((file) => [...readFileSync(file, 'utf8').matchAll(/@example\s+\* ```ts([^]*?)```/g)])
-    .map(([, code]) => `{${code!.replace(/^ *\*/gm, '')}}`);
+    .map(([, code]) =>
+      code!
+        .replace(/^ *\*/gm, '')
+        .replace(/endpoints: \['.*'\]/, 'endpoints: [shared.address]')
+        .replace(/\b7\d00(?= \+ id)|\b7101\b/g, String(clientPort)),
+    );
   expect(examples).to.have.length.above(10);
   return `import { Clerk, ClerkError, ${Object.keys(server).join()} } from 'synod';
-    declare const clerk: Clerk; ${examples.join('\n')}`;
+    await using shared = await startReplica({ id: 1, peers: [{ id: 1, address: 'unix:' + process.argv[2] }] });
+    await using clerk = new Clerk({ endpoints: [shared.address] });
+    ${examples.map((code) => `for (const _ of [1, 2]) {${code}}`).join('\n')}`;
 }
 
 /** Returns the files and packages that a module loads, directly or not. */
@@ -93,7 +106,7 @@ describe('the package', () => {
     await writeFile(join(folder, 'package.json'), '{ "type": "module" }');
     await writeFile(join(folder, 'consumer.ts'), consumer);
     await writeFile(join(folder, 'common.cts'), commonJsConsumer);
-    await writeFile(join(folder, 'examples.ts'), commentExamples(join(folder, 'node_modules/synod')));
+    await writeFile(join(folder, 'examples.ts'), await commentExamples(join(folder, 'node_modules/synod')));
   });
   after(() => rm(folder, { recursive: true, force: true }));
 
@@ -101,7 +114,7 @@ describe('the package', () => {
     expect(version).to.equal(manifest.version);
   });
 
-  it('runs with its types as ESM and CommonJS, and its examples compile', async () => {
+  it('runs with its types as ESM and CommonJS, and so do the examples in its comments', async () => {
     const flags = [
       '--module',
       'nodenext',
@@ -122,6 +135,10 @@ describe('the package', () => {
     expect((await execute(process.execPath, ['common.cjs'], { cwd: folder })).stdout).to.equal(
       'function SYNOD_INVALID\n',
     );
+    await execute(process.execPath, ['examples.js', join(folder, 'shared')], {
+      cwd: folder,
+      timeout: hangLimitMs,
+    });
   });
 
   it('loads only the client and two libraries for synod/client', () => {

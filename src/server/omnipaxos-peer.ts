@@ -128,7 +128,9 @@ export interface RunningOmnipaxosPeer extends RunningStandalonePeer<OmnipaxosPee
  * ```ts
  * const peers = [1, 2, 3].map((id) => ({ id, address: `127.0.0.1:${7400 + id}` }));
  * const running = await makeOmnipaxosPeer({ peers, me: 1 });
- * for await (const decision of running.decisions()) console.log(decision);
+ * const signal = AbortSignal.timeout(100);
+ * for await (const decision of running.decisions({ signal })) console.log(decision);
+ * await running.close();
  * ```
  */
 export async function makeOmnipaxosPeer(options: OmnipaxosPeerOptions): Promise<RunningOmnipaxosPeer> {

@@ -28,9 +28,10 @@ export type RunningPaxosPeer = RunningStandalonePeer<PaxosPeer>;
  * @example
  * ```ts
  * const peers = [1, 2, 3].map((id) => ({ id, address: `127.0.0.1:${7400 + id}` }));
- * const { peer } = await makePaxosPeer({ peers, me: 1 });
+ * const { peer, close } = await makePaxosPeer({ peers, me: 1 });
  * peer.start(0, Buffer.from('a value for slot 0'));
  * console.log(peer.status(0).kind); // pending, until a majority has accepted a value
+ * await close();
  * ```
  */
 export function makePaxosPeer(options: PaxosPeerOptions): Promise<RunningPaxosPeer> {
