@@ -104,7 +104,11 @@ export class ProductSwitch {
       const known = options.mayHaveExecuted === true ? undefined : this.#known();
       const { server, etcdClusterId } = known ?? (await this.#identifyWithin(options));
       const { clusterId = etcdClusterId } = options;
-      if (etcdClusterId !== undefined && clusterId !== etcdClusterId) throw otherCluster(etcdClusterId);
+      if (etcdClusterId !== undefined && clusterId !== etcdClusterId) {
+        // This rejection never reaches the server, so nothing else would show that it has been replaced too.
+        if (known !== undefined) this.#identity = undefined;
+        throw otherCluster(etcdClusterId);
+      }
       try {
         return await callOf(server)(
           request,

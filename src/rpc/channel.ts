@@ -1,10 +1,10 @@
 import {
   Client,
-  Metadata,
   type ChannelOptions,
   type ClientDuplexStream,
   type ClientReadableStream,
   type Interceptor,
+  type Metadata,
   type MethodDefinition,
   type ServiceError,
   type StatusObject,

@@ -1,7 +1,8 @@
 import { PutRequest } from '../../gen/synod/kv/v1/kv.js';
+import { Health } from '../../src/api/admin/health.js';
 import { callOf, noMessage, type CalledReplica } from '../../src/api/call/call.js';
 import { taskRunner } from '../../src/api/call/pipeline.js';
-import { execute as executeAs, keyValueMethods } from '../../src/api/kv/methods.js';
+import { execute as executeAs, keyValueMethods, keyValueService } from '../../src/api/kv/methods.js';
 import type { OperationObserver } from '../../src/api/kv/pipeline.js';
 import { realClock } from '../../src/nodejs/clock.js';
 import { RequestQueue } from '../../src/replica/request-queue.js';
@@ -62,5 +63,10 @@ export function serveFakeStore(
     administration: initialAdministration,
     requestLimits: defaultRequestLimits,
   };
-  mount(server, keyValueMethods(replica, taskRunner(replica), observer), { access: undefined });
+  // Without it, a clerk identifies the server by a Get, which tests would count.
+  const health = new Health();
+  health.setStatus(keyValueService, 'SERVING');
+  mount(server, [...keyValueMethods(replica, taskRunner(replica), observer), ...health.methods], {
+    access: undefined,
+  });
 }

@@ -84,7 +84,7 @@ export function describeCalls(cluster: ProductCluster): void {
       const writers = numbers(12).map(async (writer) => {
         for (let count = 0; !isOver; count += 1) {
           const tag = `${writer}-${count}`;
-          await writes[writer % 3]!(prefix + writer, tag).then(
+          await writes[writer % 3]!(`${prefix}${writer}`, tag).then(
             () => acknowledged.push(tag),
             (error: unknown) => failed.set(tag, error),
           );
