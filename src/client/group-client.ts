@@ -169,7 +169,7 @@ export class GroupClient {
   async #openSession(): Promise<ClientId> {
     const attempt: Attempt<Result> = (connection, options) =>
       connection.execute({ kind: 'open-session' }, options);
-    const result = await this.retryLoop.run(attempt, Infinity, undefined);
+    const result = await this.retryLoop.run(attempt, Infinity, undefined).catch(throwUnsent);
     if (result === sessionExpired || result.kind !== 'session-opened') return unexpected(result);
     return result.clientId;
   }
@@ -184,6 +184,13 @@ export class GroupClient {
       // The store ends abandoned sessions itself, least recently used first.
     }
   }
+}
+
+/** The writes that wait for a session were not sent, whatever the outcome of the request for it. */
+function throwUnsent(error: unknown): never {
+  if (!(error instanceof ClerkError)) throw error;
+  const { kind, message, reason, failures } = error;
+  throw new ClerkError({ kind, message, outcome: 'not-executed', failures, ...(reason && { reason }) });
 }
 
 export const unexpected = (result: Result | typeof sessionExpired): never => {

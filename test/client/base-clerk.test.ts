@@ -1,4 +1,7 @@
 import { expect } from 'chai';
+import { BaseClerk } from '../../src/client/base-clerk.js';
+import { RoundRobinSelector } from '../../src/client/round-robin-selector.js';
+import { seededRandom } from '../../src/runtime/random.js';
 import { ClerkError } from '../../src/client/errors.js';
 import { keyLimitBytes, valueLimitBytes } from '../../src/state/limits.js';
 import { rejection } from '../support/rejection.js';
@@ -230,5 +233,22 @@ describe('a clerk', () => {
     await pass(600);
     expect(closed.outcome).to.equal('resolved');
     expect(first.isClosed).to.equal(true);
+  });
+});
+
+describe('a clerk that gets no session', () => {
+  it('reports its write as not executed, even if a request for the session was lost', async () => {
+    const errors = [callError({ code: 'UNAVAILABLE', reason: 'UNKNOWN' })];
+    const denied = callError({ code: 'UNAUTHENTICATED', reason: 'UNKNOWN' });
+    const endpoint = {
+      address: 'a',
+      execute: () => Promise.reject(errors.pop() ?? denied),
+      close: () => undefined,
+    };
+    const { clock, finish } = clerkFixture(1);
+    const selector = new RoundRobinSelector([endpoint], seededRandom(1));
+    const clerk = new BaseClerk({ selector, clock, attemptTimeoutMs: 1000, sequenceWindow: 1 });
+    const error = await rejection(finish(clerk.put('k', 'v')), ClerkError);
+    expect(error).to.include({ kind: 'refused', outcome: 'not-executed' });
   });
 });
