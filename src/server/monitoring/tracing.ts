@@ -73,6 +73,8 @@ class CallTrace {
   /** Converts readings of `performance.now` to Unix time. One offset for all spans keeps them nested. */
   readonly #offsetMs = Date.now() + 0.5 - performance.now();
   readonly #span: Span;
+  /** A call ends at its deadline, just before the step that it was waiting for. */
+  #endMs = Infinity;
 
   constructor(
     private readonly tracer: Tracer,
@@ -101,7 +103,8 @@ class CallTrace {
   end(code: number): void {
     this.#span.setAttribute('rpc.grpc.status_code', code);
     if (serverErrors.includes(code)) this.#span.setStatus({ code: SpanStatusCode.ERROR });
-    this.#span.end(this.#offsetMs + performance.now());
+    this.#endMs = performance.now();
+    this.#span.end(this.#offsetMs + this.#endMs);
   }
 
   #addCommand({ queue, agree, sync, apply }: CommandTimes): void {
@@ -112,9 +115,9 @@ class CallTrace {
   }
 
   #add(name: string, { startMs, endMs }: Interval, attributes: Attributes = {}, parent = this.#span): Span {
-    const options = { attributes, startTime: this.#offsetMs + startMs };
+    const options = { attributes, startTime: this.#offsetMs + Math.min(startMs, this.#endMs) };
     const span = this.tracer.startSpan(name, options, trace.setSpan(ROOT_CONTEXT, parent));
-    span.end(this.#offsetMs + endMs);
+    span.end(this.#offsetMs + Math.min(endMs, this.#endMs));
     return span;
   }
 }
