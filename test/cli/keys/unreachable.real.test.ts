@@ -13,8 +13,8 @@ import { FakeTerminal, runCommandLine } from '../fake-terminal.js';
 /** A store that answers only requests to open and close sessions. */
 const silentStore = (onRequest = (): unknown => undefined): Promise<Served> =>
   serve((server) => {
-    const { pipeline, openSession, closeSession } = definition;
-    for (const { path } of [inspection.getStatus, pipeline])
+    const { get, put, append, openSession, closeSession } = definition;
+    for (const { path } of [inspection.getStatus, get, put, append])
       server.add(path, { request: 'single', handle: () => void onRequest() });
     serveUnary(server, openSession, () => Promise.resolve({ clientId: 1 }));
     serveUnary(server, closeSession, () => Promise.resolve({}));
