@@ -186,7 +186,7 @@ export class GroupClient {
   }
 }
 
-/** The writes that wait for a session were not sent, whatever the outcome of the request for it. */
+/** The writes that wait for a session were not sent, regardless of the outcome of the request for it. */
 function throwUnsent(error: unknown): never {
   if (!(error instanceof ClerkError)) throw error;
   const { kind, message, reason, failures } = error;
