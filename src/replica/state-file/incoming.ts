@@ -14,6 +14,9 @@ import type { StateFile, StateFiles } from '../../storage/state-files.js';
 /** A larger state moves to a state file. */
 export const defaultStateMemoryBytes = 32 * 2 ** 20;
 
+/** Of `memoryBytes`. One batch is filled while another is written, and both fit into the memory that a table shares with its writer. */
+const batchShare = 3 / 8;
+
 export interface StateFileOptions {
   readonly files: StateFiles;
   /** A larger state moves to a state file. Commits then have half this size. */
@@ -70,7 +73,7 @@ export class IncomingState {
   /** @throws NoSpaceError, StorageFailure; any other error if the chunk is invalid */
   async take(chunk: Uint8Array): Promise<void> {
     this.#builder.take(chunk);
-    if (this.#versions?.isFull === true) await this.#versions.flush();
+    if (this.#versions?.isFull === true) await this.#versions.beginFlush();
     const { stateVersion = 0, entryCount = 0 } = this.#builder.header ?? {};
     if (!stateVersionOf(stateVersion).hasLargeStores) this.#chunks = undefined;
     if (this.#chunks === undefined || this.options === undefined) return;
@@ -117,6 +120,7 @@ export class IncomingState {
 
   /** Removes an incomplete file. */
   async cancel(): Promise<void> {
+    await this.#versions?.settled();
     if (this.#file !== undefined) await this.options?.files.remove(this.#file.name);
     this.#file = undefined;
   }
@@ -129,7 +133,13 @@ export class IncomingState {
     const { table } = (this.#file = await files.create());
     this.#builder = this.state.builder(
       (revisions, leases, { hasSummarizedKeys }) =>
-        (this.#versions = new TableBuilder(revisions, leases, table, memoryBytes / 2, hasSummarizedKeys)),
+        (this.#versions = new TableBuilder(
+          revisions,
+          leases,
+          table,
+          batchShare * memoryBytes,
+          hasSummarizedKeys,
+        )),
     );
     for (const chunk of chunks) {
       await this.take(chunk);

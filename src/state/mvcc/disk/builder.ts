@@ -25,6 +25,7 @@ export class TableBuilder extends StoreTally implements VersionSink {
   readonly stored: StoredVersions;
   readonly #spans = new SpanBuilder();
   #batch: TableBatch;
+  #committed: Promise<void> = Promise.resolve();
   #nextNumber = 0;
   #changeCount = 0;
 
@@ -92,9 +93,22 @@ export class TableBuilder extends StoreTally implements VersionSink {
   }
 
   async flush(): Promise<void> {
+    await this.beginFlush();
+    await this.#committed;
+  }
+
+  /** Waits only for the previous commit, so that the caller fills the next batch while this one is written. The next flush reports a failure. */
+  async beginFlush(): Promise<void> {
+    await this.#committed;
     const batch = this.#batch;
     this.#batch = new TableBatch(this.stored.table);
-    await this.stored.table.commit(batch);
+    this.#committed = this.stored.table.commit(batch);
+    this.#committed.catch(() => undefined);
+  }
+
+  /** Resolves when no commit runs. */
+  async settled(): Promise<void> {
+    await Promise.allSettled([this.#committed]);
   }
 
   /** After the last `add`: links each change to the version that it superseded. @throws Error if the versions do not belong together */
