@@ -1,9 +1,10 @@
 import { expect } from 'chai';
-import { readdir } from 'node:fs/promises';
+import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { runCommand } from '../processes/command.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
 import { startLocalCluster } from '../support/local-cluster.js';
+import { FakeTerminal, runCommandLine } from './fake-terminal.js';
 
 describe('synod etcdutl', () => {
   let directory: TemporaryDirectory;
@@ -34,6 +35,42 @@ describe('synod etcdutl', () => {
     expect(exit).to.equal(0);
     expect(stderr).to.include('--wal-dir has no effect: the log is in the data directory');
   });
+
+  it('shows its progress, but only on a terminal', async () => {
+    const file = join(directory.path, 'file');
+    const shown = async (...words: string[]) => {
+      const terminal = new FakeTerminal();
+      await runCommandLine(['etcdutl', 'snapshot', ...words], terminal);
+      return [...new Set(terminal.shown.map((text) => text.replaceAll(/[\d.]+\w*B/g, 'N')))];
+    };
+    expect(await shown('restore', file, '--data-dir', `${file}.d`)).to.deep.equal(['read N', 'wrote N', '']);
+    expect(await shown('status', file)).to.deep.equal(['hashed N of N', 'read N of N', '']);
+    const { stderr } = await etcdutl('snapshot restore DIR/file --data-dir DIR/e');
+    expect(stderr).to.match(/^[\w: ]*restored 0 keys[^\r\n]*\n$/);
+  });
+
+  for (const [place, offset] of Object.entries({
+    'an unused byte': 4000,
+    'the header of a page': 3 * 4096,
+  })) {
+    it(`reports a wrong hash, and leaves no member, after damage to ${place}`, async () => {
+      const file = join(directory.path, 'damaged');
+      const bytes = await readFile(join(directory.path, 'file'));
+      bytes[offset]! ^= 1;
+      await writeFile(file, bytes);
+      const result = await runCommandLine([
+        'etcdutl',
+        'snapshot',
+        'restore',
+        file,
+        '--data-dir',
+        `${file}.d`,
+      ]);
+      expect(result.exitCode).to.equal(74);
+      expect(result.stderr).to.include('its SHA-256 does not match its content');
+      expect(await readdir(directory.path, { recursive: true })).not.to.include('damaged.d/member');
+    });
+  }
 
   it('prints the version in the form of etcdutl', async () => {
     expect((await etcdutl('version')).stdout).to.match(/^etcdutl version: (3\.\d+)\.\d+\nAPI version: \1\n/);
