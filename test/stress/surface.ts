@@ -237,6 +237,7 @@ export const fieldKinds: Readonly<Record<string, Readonly<Record<string, Kind>>>
   'synod.kv.v1.Operation': {
     tag: 'number',
     sequence: 'number',
+    timeout_ms: 'number',
     get: 'any',
     put: 'any',
     append: 'any',
