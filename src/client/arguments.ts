@@ -4,6 +4,7 @@ import {
   flag,
   isRecord,
   listOf,
+  nullable,
   objectOf,
   oneOf,
   optional,
@@ -18,13 +19,6 @@ import { warnOfIgnored } from './warning-service.js';
 
 export { bytes, callback, text } from './checks.js';
 
-/** For fields in which `null` also means that there is no value. */
-const nullable =
-  (check: Check): Check =>
-  (value, name) => {
-    if (value !== undefined && value !== null) check(value, name);
-  };
-
 /** Also accepts digits, because other clients of etcd return such numbers as strings. */
 function isInt64(value: unknown): boolean {
   if (typeof value === 'number') return Number.isSafeInteger(value);
@@ -34,6 +28,16 @@ function isInt64(value: unknown): boolean {
 
 export const integer = satisfying('a whole number', isInt64);
 export const leaseId = satisfying('the id of a lease, a decimal string such as lease.id', isInt64);
+const leaseOfPut = nullable((value, name) => {
+  if (value !== '') leaseId(value, name);
+});
+const limit: Check = (value, name) => {
+  if (value !== Infinity) wholeNumberFrom(0)(value, name);
+};
+/** Callers without TypeScript also name a lock by the numeric id of what it protects. */
+export const lockName = satisfying('a string', (value) =>
+  ['string', 'number', 'bigint'].includes(typeof value),
+);
 export const optionalBytes = optional(bytes);
 
 export const unused = optional((_value, name) => warnOfIgnored(name, 'pass undefined'));
@@ -51,14 +55,14 @@ const timeoutMs = satisfying(
 
 export const limitFields = { timeoutMs, signal };
 export const limits = optionsOf(limitFields);
-export const putOptions = optionsOf({ ...limitFields, leaseId });
+export const putOptions = optionsOf({ ...limitFields, leaseId: leaseOfPut });
 const readFields = { ...limitFields, revision: integer, serializable: flag };
 export const readOptions = optionsOf(readFields);
 export const listOptions = optionsOf({
   ...readFields,
-  keysOnly: flag,
+  keysOnly: nullable(flag),
   pageSize: integer,
-  limit: wholeNumberFrom(0),
+  limit,
   reverse: flag,
 });
 export const signalOptions = optionsOf({ signal });
@@ -68,8 +72,9 @@ export const prefix = satisfying(
   (value) => typeof value === 'string' && value.isWellFormed(),
 );
 export const watchOptions = optionsOf({ signal, fromRevision: integer });
-export const electOptions = optionsOf({ ...limitFields, ttlSeconds: integer });
-export const lockOptions = optionsOf({ ...limitFields, ttlSeconds: integer, value: bytes });
+const electFields = { timeoutMs, signal: nullable(signal), ttlSeconds: integer };
+export const electOptions = nullable(optionsOf(electFields));
+export const lockOptions = optionsOf({ ...electFields, value: bytes });
 
 const range = oneOf(
   {
@@ -97,7 +102,7 @@ const condition = oneOf({
 });
 
 const step = oneOf({
-  put: objectOf({ put: bytes, binaryKey, value: bytes, leaseId: nullable(leaseId) }),
+  put: objectOf({ put: bytes, binaryKey, value: bytes, leaseId: leaseOfPut }),
   delete: objectOf({ delete: keys, binaryKey }),
   get: objectOf({ get: keys }),
 });

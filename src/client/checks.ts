@@ -35,13 +35,16 @@ export const satisfying =
   };
 
 export const text = satisfying('a string', (value) => typeof value === 'string');
-export const flag = satisfying('true or false', (value) => typeof value === 'boolean');
+export const flag = satisfying(
+  'true or false',
+  (value) => typeof value === 'boolean' || value === 0 || value === 1,
+);
 export const callback = satisfying('a function', (value) => typeof value === 'function');
 
 /** Avoids `instanceof`, which fails for arrays from another context, as in Jest. */
 export const bytes = satisfying(
   'a string or a Uint8Array',
-  (value) => typeof value === 'string' || types.isUint8Array(value),
+  (value) => typeof value === 'string' || types.isUint8Array(value) || types.isAnyArrayBuffer(value),
 );
 
 export const wholeNumberFrom = (least: number): Check =>
@@ -54,6 +57,13 @@ export const optional =
   (check: Check): Check =>
   (value, name) => {
     if (value !== undefined) check(value, name);
+  };
+
+/** For fields in which `null` also means that there is no value. */
+export const nullable =
+  (check: Check): Check =>
+  (value, name) => {
+    if (value !== undefined && value !== null) check(value, name);
   };
 
 export const listOf =

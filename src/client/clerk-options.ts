@@ -2,7 +2,7 @@ import { types } from 'node:util';
 import type { ClientCredentials } from '../rpc/client-channel.js';
 import { errorMessage } from '../runtime/errors.js';
 import { limitFields } from './arguments.js';
-import { callback, listOf, objectOf, optional, satisfying, text } from './checks.js';
+import { callback, listOf, nullable, objectOf, optional, satisfying, text } from './checks.js';
 
 /** Addresses of the cluster: `HOST:PORT`, `[V6]:PORT`, `unix:/PATH`, or a URL with `http` or `https`. */
 export type ClerkTarget =
@@ -44,7 +44,7 @@ const clerkOptions = objectOf({
   attemptTimeoutMs: optional(satisfying('a number above 0', (value) => Number(value) > 0)),
   timeoutMs: optional(limitFields.timeoutMs),
   traceparent: optional(callback),
-  token: optional(text),
+  token: nullable(text),
   user: optional(text),
   password: optional(text),
   tls: optional(objectOf({ ca: pem, cert: optional(pem), key: optional(pem) })),

@@ -8,6 +8,7 @@ import type { EndpointSelector, GroupAddresses } from './endpoint-selector.js';
 import { defaultSessionParameters } from '../state/limits.js';
 import { BaseClerk } from './base-clerk.js';
 import { Namespace } from './namespace.js';
+import type { RetryLoop } from './retry-loop.js';
 import { StoreClient } from './store-client.js';
 
 export type { ClerkOptions, ClerkTarget } from './clerk-options.js';
@@ -50,6 +51,11 @@ export class Clerk extends Namespace {
     super(base, new StoreClient({ ...common, retryLoop: base.retryLoop, random: realRandom, closing }));
     this.#base = base;
     this.#closing = closing;
+  }
+
+  /** For subclasses. All calls of a clerk share this loop. */
+  protected get retryLoop(): RetryLoop {
+    return this.#base.retryLoop;
   }
 
   /** Ends the session, and all calls, watches and mirrors. Leases and locks are no longer renewed. Later calls fail. */

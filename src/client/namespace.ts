@@ -94,7 +94,7 @@ export class Namespace {
   async put(key: string, value: Bytes, options?: PutOptions): Promise<void> {
     check.bytes(value, 'value');
     check.putOptions(options, 'options');
-    const leaseId = options?.leaseId;
+    const leaseId = options?.leaseId ?? undefined;
     if (typeof value === 'string' && leaseId === undefined) {
       await this.#base.execute({ kind: 'put', key: this.#fullKey(key), value }, options);
       return;
@@ -304,7 +304,7 @@ export class Namespace {
    * ```
    */
   async lock(name: string, options?: LockOptions): Promise<Lock> {
-    check.text(name, 'name');
+    check.lockName(name, 'name');
     check.lockOptions(options, 'options');
     return acquireLock(this.#store, this.#store.options.clock, name, options);
   }
@@ -319,7 +319,7 @@ export class Namespace {
    * ```
    */
   async tryLock(name: string, options?: LockOptions): Promise<Lock | undefined> {
-    check.text(name, 'name');
+    check.lockName(name, 'name');
     check.lockOptions(options, 'options');
     return tryLock(this.#store, name, options);
   }
@@ -335,15 +335,15 @@ export class Namespace {
    * ```
    */
   async elect(name: string, value: Bytes, options?: Omit<LockOptions, 'value'>): Promise<Lock> {
-    check.text(name, 'name');
-    check.bytes(value, 'value');
+    check.lockName(name, 'name');
+    check.optionalBytes(value, 'value');
     check.electOptions(options, 'options');
     return acquireLock(this.#store, this.#store.options.clock, name, { ...options, value });
   }
 
   /** Returns the entry of the process that has a lock or leads; undefined if there is none. @throws ClerkError */
   async holder(name: string, limits?: CallLimits): Promise<Entry | undefined> {
-    check.text(name, 'name');
+    check.lockName(name, 'name');
     check.limits(limits, 'limits');
     return holderOf(this.#store, name, limits);
   }
@@ -361,7 +361,7 @@ export class Namespace {
    * ```
    */
   observe(name: string, options?: { readonly signal?: AbortSignal }): AsyncGenerator<Entry | undefined> {
-    check.text(name, 'name');
+    check.lockName(name, 'name');
     check.signalOptions(options, 'options');
     return observeHolder(this.#store, name, options?.signal);
   }
