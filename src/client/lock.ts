@@ -1,5 +1,6 @@
 import { withDeadline } from '../runtime/abort.js';
 import type { Clock } from '../runtime/clock.js';
+import * as check from './arguments.js';
 import { ClerkError } from './errors.js';
 import type { Lease } from './lease.js';
 import type { CallLimits } from './retry-loop.js';
@@ -20,6 +21,8 @@ export const requestsOf = (name: string) => ({ prefix: `${name}/` });
 /** Most locks are released within this time, and then cost no watch. */
 const watchDelayMs = 100;
 const watchRetryMs = 1000;
+/** How long a contender waits beyond its limits for the removal of its request. */
+const withdrawalMs = 2000;
 
 /** A lock that this process has. Clients of etcd that use the same name take turns with it. */
 export class Lock {
@@ -44,6 +47,8 @@ export class Lock {
 
   /** Replaces the value, unless the lock is lost. Returns whether it was replaced. @throws ClerkError */
   async update(value: Bytes, limits?: CallLimits): Promise<boolean> {
+    check.bytes(value, 'value');
+    check.limits(limits, 'limits');
     const { key } = this.entry;
     const put = { put: key, value, leaseId: this.lease.id };
     return (await this.store.transact({ if: [{ key, exists: true }], then: [put] }, limits)).succeeded;
@@ -121,8 +126,19 @@ class Contender {
       return lock;
     } finally {
       waiting.abort();
-      if (lock === undefined) await lease.end().catch(() => undefined);
+      if (lock === undefined) await this.#withdraw(lease);
     }
+  }
+
+  /** A revocation that takes too long continues in the background. If it fails, the lease expires. */
+  async #withdraw(lease: Lease): Promise<void> {
+    const { clock } = this;
+    const ending = lease.end();
+    const wait = (deadlineMs: number, signal?: AbortSignal) =>
+      withDeadline(ending, { clock, deadlineMs, signal }, (kind) => this.#notAcquired(kind));
+    await wait(this.#deadlineMs, this.options.signal)
+      .catch(() => wait(clock.now() + withdrawalMs))
+      .catch(() => undefined);
   }
 
   async #turn(lease: Lease, signal: AbortSignal): Promise<Lock | undefined> {
@@ -156,7 +172,8 @@ class Contender {
   async #untilFirst({ key, revision }: Request, signal: AbortSignal): Promise<boolean> {
     const query = { keys: requestsOf(this.name), limit: 0, revision: undefined, keysOnly: true };
     for (;;) {
-      const page = await this.store.query(query, { signal });
+      // Only the limits of the lock end the wait, however long the cluster is unavailable.
+      const page = await this.store.query(query, { signal, timeoutMs: Infinity });
       const line = page.entries
         .filter((entry) => entry.createRevision <= revision)
         .sort((one, other) => other.createRevision - one.createRevision);

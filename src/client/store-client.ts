@@ -119,10 +119,20 @@ export class StoreClient {
     };
   }
 
-  /** @throws ClerkError */
-  async transact(transaction: Transaction, limits?: CallLimits): Promise<TransactionResult> {
+  /**
+   * @param onCopy called before each attempt that follows one with an unknown outcome
+   * @throws ClerkError
+   */
+  async transact(
+    transaction: Transaction,
+    limits?: CallLimits,
+    onCopy?: () => void,
+  ): Promise<TransactionResult> {
     const sent = this.#prefix?.transaction(transaction) ?? transaction;
-    const result = await this.#call((store, options) => store.transact(sent, options), limits);
+    const result = await this.#call((store, options) => {
+      if (options.mayHaveExecuted === true) onCopy?.();
+      return store.transact(sent, options);
+    }, limits);
     return this.#prefix?.result(result) ?? result;
   }
 

@@ -61,6 +61,30 @@ describe('the arguments of a clerk', () => {
     });
   }
 
+  const releasedCalls: Record<string, () => Promise<unknown>> = {
+    'a number as the name of a lock': async () => (await clerk.lock(js(42))).release(),
+    'a number as the name for its holder': () => clerk.holder(js(42)),
+    'null as the signal of a lock': async () => (await clerk.lock('l', { signal: js(null) })).release(),
+    'an election without a value': async () => (await clerk.elect('e', js(undefined), js(null))).release(),
+    'null as a lease': () => clerk.put('k', 'v', { leaseId: js(null) }),
+    'an empty lease': () => clerk.transaction({ then: [{ put: 'k', value: 'v', leaseId: '' }] }),
+    'an ArrayBuffer': () => clerk.compareAndSet('buffer', undefined, js(new ArrayBuffer(1))),
+    'a number as a flag': () => clerk.transaction({ if: [{ key: 'k', exists: js(1) }], then: [] }),
+    'a list without a limit': () => clerk.list('k', { keysOnly: js(null), limit: Infinity }).next(),
+    'null as a token': () => new Clerk({ endpoints: cluster.endpoints, token: js(null) }).close(),
+  };
+  for (const [name, call] of Object.entries(releasedCalls)) it(`accepts ${name}, as releases did`, call);
+
+  it('gives subclasses its retry loop, as releases did', () => {
+    expect(clerk).to.have.property('retryLoop');
+  });
+
+  it('names a wrong value of a lock', async () => {
+    const lock = await clerk.lock('valued');
+    const error = await rejection(lock.update(js(5), { timeoutMs: 100 }), ClerkError);
+    expect(error.message).to.include('value must be');
+  });
+
   it('names a wrong option of the constructor, and never shows a key', () => {
     const { ca } = authority;
     const { cert } = authority.issue('one', forClient).identity;

@@ -12,7 +12,7 @@ import { seededRandom } from '../../src/runtime/random.js';
 import { newStoreClient } from '../../src/sim/store-client.js';
 import { FakeClock } from '../support/fake-clock.js';
 import { rejection } from '../support/rejection.js';
-import { timeControl, type TimeControl } from './clerk-fixture.js';
+import { timeControl, Watched, type TimeControl } from './clerk-fixture.js';
 
 const failure = (code: CallError['code'], reason: CallError['reason']) =>
   new CallError({ code, reason, message: reason });
@@ -133,6 +133,61 @@ describe('the recipes of a clerk, with a scripted replica', () => {
         outcome: 'not-executed',
       });
     }
+  });
+
+  it('repeats an update after a retried commit only while the store remembers its request id', async () => {
+    const update = (revisionsLater: number, ...failures: CallError[]) => {
+      const failed = { ...committed, succeeded: false, revision: revision + revisionsLater };
+      replica.transact = inTurn(committed, ...failures, failed, committed);
+      return time.finish(updateKeys(store, ['k'], () => ['v']));
+    };
+    await update(1, unavailable);
+    await update(70_000);
+    expect((await rejection(update(70_000, unavailable), ClerkError)).outcome).to.equal('unknown');
+  });
+
+  it('aborts an update that is computing when the clerk closes', async () => {
+    replica.transact = inTurn(committed);
+    const update = rejection(
+      updateKeys(store, ['k'], () => new Promise(() => undefined)),
+      ClerkError,
+    );
+    await time.pass(10);
+    closing.abort();
+    expect((await time.finish(update)).kind).to.equal('aborted');
+  });
+
+  /** Waits behind another holder, and then loses the cluster. */
+  async function waitIntoOutage(timeoutMs: number) {
+    const own = page('lock/2');
+    const holder = new Entry({
+      key: 'lock/1',
+      bytes: Buffer.of(),
+      revision: 1,
+      createRevision: 1,
+      version: 1,
+    });
+    replica.grantLease = inTurn('2');
+    replica.revokeLease = inTurn<undefined>(unavailable);
+    replica.transact = inTurn(committed);
+    replica.query = inTurn<Page>({ ...own, entries: [holder, ...own.entries] }, unavailable);
+    const waiting = new Watched(acquireLock(store, clock, 'lock', { ttlSeconds: 600, timeoutMs }));
+    await time.pass(10);
+    endWatch(unavailable);
+    return waiting;
+  }
+
+  it('waits for a lock through an outage that is longer than the timeout of a call', async () => {
+    const waiting = await waitIntoOutage(Infinity);
+    await time.pass(store.options.timeoutMs + 1000);
+    replica.query = inTurn(page('lock/2'));
+    await time.finish(waiting.promise);
+  });
+
+  it('gives up on a lock soon after its timeout, although the lease cannot be revoked', async () => {
+    const waiting = await waitIntoOutage(500);
+    await time.pass(3000);
+    expect(waiting.outcome).to.equal('rejected');
   });
 
   it('takes a lock although a grant, a put and a revocation have unknown outcomes', async () => {
