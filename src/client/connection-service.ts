@@ -23,6 +23,7 @@ import { RoundRobinSelector } from './round-robin-selector.js';
 import { locateOver } from './shard-service.js';
 import { memberListCall, storeOver, transportOver } from './store-service.js';
 import { executeOver } from './unary-service.js';
+import { watchInFragments } from './watch-service.js';
 
 type ConnectionOptions = ClientCredentials &
   Pick<ClerkOptions, 'traceparent'> & {
@@ -133,7 +134,7 @@ function synodServer(
       parseTraceparent(traceparent?.())?.isSampled
         ? unary(request, options)
         : dispatcher.execute(request, options),
-    store: storeOver(transport),
+    store: storeOver(transport, watchInFragments(transport)),
     listMembers: memberListCall(transport),
     checkHealth: (_request, options) => check({ service: 'synod.kv.v1.KVService' }, options),
     isConnected: () => isConnected(channel),

@@ -1,11 +1,5 @@
 import { connectivityState, InterceptingCall, type Client, type Interceptor } from '@grpc/grpc-js';
-import {
-  ClusterService,
-  WatchService,
-  type WatchRequest,
-  type WatchResponse,
-} from '../../gen/etcdserverpb/rpc.js';
-import type { Event } from '../../gen/mvccpb/kv.js';
+import { ClusterService, type WatchResponse } from '../../gen/etcdserverpb/rpc.js';
 import { realClock } from '../nodejs/clock.js';
 import type { CallError } from '../rpc/call-error.js';
 import { needsLogin } from '../rpc/login.js';
@@ -20,6 +14,7 @@ import {
   type OpenWatch,
   type StoreTransport,
 } from './store-service.js';
+import { atLastEvent, watchInFragments } from './watch-service.js';
 
 /** A member without a leader then rejects a write, which can be retried, instead of holding it until its outcome is unknown. */
 export const requireLeader: Interceptor = (options, nextCall) =>
@@ -53,32 +48,9 @@ const translating = (
   },
 });
 
-/** etcd sends up to 1,000 revisions in one response, which can exceed the limit of a message. */
-function inFragments(request: WatchRequest): WatchRequest {
-  const { requestUnion } = request;
-  if (requestUnion?.$case !== 'createRequest') return request;
-  return { requestUnion: { ...requestUnion, value: { ...requestUnion.value, fragment: true } } };
-}
-
-/**
- * Returns responses that end with a whole revision, and have it in their header. etcd puts its present revision there even while a watch
- * catches up, so a watch that resumed from it would miss changes.
- */
-async function* inWholeRevisions(responses: AsyncIterable<WatchResponse>): AsyncGenerator<WatchResponse> {
-  let incomplete: Event[] = [];
-  for await (const response of responses) {
-    const { header, fragment } = response;
-    if (response.events.length === 0) {
-      yield response;
-      continue;
-    }
-    const events = incomplete.concat(response.events);
-    const last = events.at(-1)?.kv?.modRevision;
-    incomplete = fragment ? events.splice(events.findIndex(({ kv }) => kv?.modRevision === last)) : [];
-    const revision = events.at(-1)?.kv?.modRevision;
-    if (revision !== undefined) yield { ...response, events, header: header && { ...header, revision } };
-  }
-}
+/** etcd puts its present revision in the header even while a watch catches up, so a watch that resumed from it would miss changes. */
+const withOwnRevision = (response: WatchResponse): WatchResponse =>
+  response.events.length === 0 ? response : atLastEvent(response);
 
 /** @param logsIn whether the channel gets a new token after one was rejected */
 export function etcdServer(channel: Client, logsIn: boolean): EtcdServer {
@@ -87,10 +59,9 @@ export function etcdServer(channel: Client, logsIn: boolean): EtcdServer {
     return logsIn && needsLogin(message) ? notExecuted(message) : fromEtcdError(cause);
   });
   const openWatch: OpenWatch = async function* (request, signal) {
-    const responses = transport.stream(WatchService.watch, inFragments(request), { signal });
-    for await (const response of inWholeRevisions(responses)) {
+    for await (const response of watchInFragments(transport)(request, signal)) {
       if (logsIn && needsLogin(response.cancelReason)) throw notExecuted(response.cancelReason);
-      yield response;
+      yield withOwnRevision(response);
     }
   };
   const { execute, store } = new EtcdOperations(storeOver(transport, openWatch), realClock);

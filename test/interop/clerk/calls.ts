@@ -111,6 +111,20 @@ export function describeCalls(cluster: ProductCluster): void {
     }
   });
 
+  it('watches a revision that is larger than one message', async () => {
+    const clerk = cluster.clerk();
+    for (const index of numbers(13)) await clerk.put(`wide/${index}`, Buffer.alloc(2 ** 20));
+    const changes = await clerk.watch({ prefix: 'wide/' });
+    await clerk.delete({ prefix: 'wide/' });
+    await clerk.put('wide/end', '');
+    const sizes: unknown[] = [];
+    for await (const { kind, previous } of changes) {
+      if (kind === 'put') break;
+      sizes.push(previous?.bytes.length);
+    }
+    expect(sizes).to.deep.equal(numbers(13).map(() => 2 ** 20));
+  });
+
   itWhenExhaustive('watches a history that is larger than one message', async () => {
     const clerk = cluster.clerk();
     const fromRevision = (await revisionOf(clerk)) + 1;
