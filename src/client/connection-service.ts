@@ -9,6 +9,7 @@ import type { CancelSignal } from '../runtime/cancellation.js';
 import { Listeners } from '../runtime/events.js';
 import { openClientChannel, type ClientCredentials } from '../rpc/client-channel.js';
 import { parseTraceparent, sendTraceparent } from '../rpc/traceparent.js';
+import { withCallWindow } from './call-window.js';
 import { withoutScheme, type ClerkOptions } from './clerk-options.js';
 import { ClusterBinding } from './cluster-binding.js';
 import type { EndpointSelector, ReplicaConnection, ViewServiceConnection } from './endpoint-selector.js';
@@ -112,6 +113,9 @@ function connectToReplica(
   return { address: formatAddress(address), execute, store, locate, listMembers, close };
 }
 
+/** A call can wait at Synod for the write rate of its prefix or for another group, and must not delay the others meanwhile. */
+const countedMs = 50;
+
 function synodServer(
   channel: Client,
   { traceparent, isIndirect = false }: ConnectionOptions,
@@ -134,7 +138,7 @@ function synodServer(
       parseTraceparent(traceparent?.())?.isSampled
         ? unary(request, options)
         : dispatcher.execute(request, options),
-    store: storeOver(transport, watchInFragments(transport)),
+    store: withCallWindow(storeOver(transport, watchInFragments(transport)), realClock, countedMs),
     listMembers: memberListCall(transport),
     checkHealth: (_request, options) => check({ service: 'synod.kv.v1.KVService' }, options),
     isConnected: () => isConnected(channel),

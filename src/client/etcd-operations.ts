@@ -11,6 +11,7 @@ import type { Clock } from '../runtime/clock.js';
 import { chainHash } from '../state/fnv.js';
 import { valueLimitBytes } from '../state/limits.js';
 import { clientId, type Operation, type Request, type Result } from '../state/operation.js';
+import { withCallWindow } from './call-window.js';
 import { leavesOutcomeOpen, notExecuted, notRepeatable, throwNotExecuted } from './etcd-errors.js';
 import type { Bytes, Entry, StoreConnection, Transaction } from './store.js';
 
@@ -68,9 +69,10 @@ export class EtcdOperations {
   readonly #lastChanges = new Map<string, Promise<unknown>>();
 
   constructor(
-    member: StoreConnection,
+    connection: StoreConnection,
     private readonly clock: Clock,
   ) {
+    const member = withCallWindow(connection, clock);
     const transactOnce = atMostOnce(member.transact);
     this.store = {
       ...member,

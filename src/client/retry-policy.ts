@@ -59,10 +59,13 @@ export function retryDecision({ code, reason, retryAfterMs, leader }: CallError)
   }
 }
 
-/** Whether the request may have run despite a final error: its response was too large, or it took etcd over its quota. */
+/**
+ * Whether the request may have run despite a final error: it took etcd over its quota, a proxy has failed, the response was too large,
+ * or the stream was reset with ENHANCE_YOUR_CALM.
+ */
 export const canFollowExecution = ({ code, reason, message }: CallError): boolean =>
-  (code === 'UNKNOWN' && reason === 'QUOTA_EXCEEDED') ||
-  message.startsWith('Received message larger than max');
+  (code === 'UNKNOWN' && (reason === 'QUOTA_EXCEEDED' || reason === 'UNKNOWN')) ||
+  /^(Received message larger than max|Bandwidth exhausted)/.test(message);
 
 const firstBackoffMs = 20;
 const backoffLimitMs = 200;

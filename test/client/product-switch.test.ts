@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { withCallWindow } from '../../src/client/call-window.js';
 import { inOneCluster } from '../../src/client/cluster-binding.js';
 import { ClerkError } from '../../src/client/errors.js';
 import { fromEtcdError } from '../../src/client/etcd-errors.js';
@@ -97,7 +98,20 @@ describe('a clerk whose endpoint can be etcd or Synod', () => {
     });
   }
 
-  for (const text of ['etcdserver: mvcc: database space exceeded', 'Received message larger than max']) {
+  it('leaves the outcome open after an error of a proxy', async () => {
+    const { client, finish } = behindProxy(
+      'synod',
+      failure('UNKNOWN', 'Received HTTP status code 500'),
+      'synod',
+    );
+    expect((await rejection(finish(client.transact(write)), ClerkError)).outcome).to.equal('unknown');
+  });
+
+  for (const text of [
+    'etcdserver: mvcc: database space exceeded',
+    'Received message larger than max',
+    'Bandwidth exhausted or memory limit exceeded',
+  ]) {
     it(`leaves the outcome open after "${text}"`, async () => {
       const { client, finish } = behindProxy(
         'etcd',
@@ -110,4 +124,53 @@ describe('a clerk whose endpoint can be etcd or Synod', () => {
       });
     });
   }
+});
+
+describe('a burst of writes to a member of etcd', () => {
+  async function burst(respond: (clock: FakeClock) => Promise<unknown>) {
+    const clock = new FakeClock();
+    let running = 0;
+    let mostRunning = 0;
+    const transact = () => {
+      running += 1;
+      mostRunning = Math.max(mostRunning, running);
+      return respond(clock).finally(() => (running -= 1));
+    };
+    const { store } = new EtcdOperations({ transact } as unknown as StoreConnection, clock);
+    const outcomes: Record<string, number> = {};
+    const writes = Array.from({ length: 500 }, async () => {
+      const outcome = await store.transact(write, { timeoutMs: 100, longestTimeoutMs: 800 }).then(
+        () => 'done',
+        (error: unknown) => (error as CallError).reason,
+      );
+      outcomes[outcome] = (outcomes[outcome] ?? 0) + 1;
+    });
+    await timeControl(clock).finish(Promise.all(writes));
+    return { mostRunning, ...outcomes };
+  }
+
+  it('is sent a part at a time', async () => {
+    expect(await burst((clock) => clock.sleep(50))).to.deep.equal({ mostRunning: 128, done: 500 });
+  });
+
+  it('is not sent with little time left', async () => {
+    expect(await burst((clock) => clock.sleep(700))).to.include({ done: 128, NOT_PROPOSED: 372 });
+  });
+
+  it('is not continued after the member has failed', async () => {
+    expect(await burst(() => Promise.reject(lost))).to.include({ OUTCOME_UNKNOWN: 128, NOT_PROPOSED: 372 });
+  });
+});
+
+describe('a burst of writes that Synod holds', () => {
+  it('is sent a part at a time, without a wait for the responses', async () => {
+    const clock = new FakeClock();
+    let sent = 0;
+    const transact = () => new Promise(() => (sent += 1));
+    const store = withCallWindow({ transact } as unknown as StoreConnection, clock, 50);
+    for (let count = 0; count < 500; count += 1) void store.transact(write, { timeoutMs: 1000 });
+    expect(sent).to.equal(128);
+    await timeControl(clock).pass(160);
+    expect(sent).to.equal(500);
+  });
 });
