@@ -5,5 +5,6 @@ import { describeRecipes } from './recipes.js';
 describeOnBothProducts('a clerk', (cluster) => {
   describeCalls(cluster);
   describeRecipes(cluster);
-  describeLogins(cluster);
+  // Mocha runs the tests of a suite before its nested suites.
+  describe('with authentication', () => describeLogins(cluster));
 });
