@@ -66,7 +66,7 @@ describe('an incident of a cluster with an archive', () => {
         const { clusterId } = JSON.parse(stdout) as { clusterId: string };
         members.push({ id, peers, listen: listens[id - 1]!, dataDirectory, clusterId });
       }
-      const discarded = await startReplica(members.splice(1, 1)[0]!);
+      const discarded = await startReplica(members.splice(1, 1)[0]);
       const { incarnation } = discarded.status();
       await discarded.close();
       const replicas = await Promise.all(members.map((member) => startReplica(member)));
