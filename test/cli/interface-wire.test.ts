@@ -18,7 +18,7 @@ import { membersNotReady, membersRefused } from '../../src/replica/membership/op
 import { notAcrossGroups, originNotRecorded, shardsRefused } from '../../src/replica/shards/local-group.js';
 import { LogError } from '../../src/replicated-log/errors.js';
 import { CallError, toCallError, type CallReason } from '../../src/rpc/call-error.js';
-import { toCallStatus } from '../../src/rpc/status.js';
+import { routingTrailers, toCallStatus } from '../../src/rpc/status.js';
 import {
   keyLimitBytes,
   pipelineFrameLimitBytes,
@@ -173,9 +173,9 @@ describe('docs/reference/api.md', () => {
   it('lists the trailers', () => {
     const details = { code: 'UNAVAILABLE', reason: 'NOT_PROPOSED', message: '' } as const;
     const { metadata = [] } = toCallStatus(
-      new CallError({ ...details, retryAfterMs: 1, leader: 'a:1', clusterId: 'a' }),
+      new CallError({ ...details, retryAfterMs: 1, leader: 'a:1', clusterId: 'a', heldPrefix: '/a' }),
     );
-    const names = metadata.map(([name]) => name);
+    const names = [...metadata, ...routingTrailers(undefined, 1)!].map(([name]) => name);
     const documented = table('## Metadata', 'Trailer', 'Meaning').map(([trailer]) => quoted(trailer!)[0]);
     expect(names.filter((name) => name.startsWith('synod-')).sort()).to.deep.equal(documented.sort());
     for (const name of names) expect(section('## Errors') + section('## Metadata')).to.contain(`\`${name}\``);

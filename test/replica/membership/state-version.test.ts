@@ -33,6 +33,8 @@ describe('the state version', () => {
       expect(await cluster.run(clerk.get('k'))).to.equal('01234');
       expect(cluster.replica(1).status().openSessions).to.equal(1);
       await cluster.run(cluster.clerk().put('l', ''));
+      // Another replica can respond before this one has applied the write.
+      await cluster.until(() => cluster.replica(1).status().openSessions === 2);
       expect(cluster.replica(1).status().nextClientId, 'a random number').to.be.above(1000);
     });
   }
