@@ -88,6 +88,8 @@ async function cutOff(cluster: PrimaryBackupCluster, cut: RelayCut, relays: Rela
   await clerk.put('a', '1');
   await expectValue(clerk, 'a', '1');
   expect(gets.confirmed, 'Gets confirmed at the primary').to.be.above(0);
+  // Only the Gets after the cut count.
+  gets.arrived = 0;
   const channel = await connectedTo(cluster.address(0));
   alias.cut(cut);
   front.hold();
