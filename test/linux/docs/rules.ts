@@ -38,7 +38,7 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
     { command: 'backups', notRun: 'docs/backup.md has the same commands' },
   ],
   'docs/quotas.md': [{ command: 'quota list', prints: /of 500000/ }],
-  'docs/usage.md': [{ command: './synod top', append: '--count 1', prints: /WRITES/ }],
+  'docs/space-and-traffic.md': [{ command: './synod top', append: '--count 1', prints: /WRITES/ }],
   'docs/backup.md': [
     { command: 'synod serve', replace: backups, ready: listening, after: 'serving 7101' },
     { command: 'snapshot save', before: 'synod put color red' },
@@ -81,7 +81,7 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
     },
   ],
   'docs/sizing.md': [{ command: 'max-old-space-size', prints: /^8\d{3}$/m }],
-  'docs/checking.md': [{ command: 'check --duration', ...shortCheck }],
+  'docs/checking-linearizability.md': [{ command: 'check --duration', ...shortCheck }],
   'docs/clients.md': [
     { command: 'synod shell', mention: true, append: '<<< "get greeting"', prints: /hello/ },
     { command: 'retry.mjs', prints: /stored: one;$/m },
@@ -117,7 +117,7 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
       before: 'synod serve --id 1 --peers 1=127.0.0.1:2479 & serving 2379',
     },
   ],
-  'docs/operations.md': failures,
+  'docs/troubleshooting.md': failures,
   'docs/performance.md': [
     { command: 'ARGS=--help', prints: /^Usage/m },
     { ...shortBench, command: '../earlier', before: 'ln -s "$PWD" ../earlier' },
@@ -163,11 +163,11 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
 
 /** Pages that continue in the shell of another page, and use its cluster. */
 export const continuations: Readonly<Record<string, readonly string[]>> = {
-  'docs/deployment.md': ['docs/operations.md'],
+  'docs/deployment.md': ['docs/troubleshooting.md'],
   'README.md': [
-    'docs/usage.md',
+    'docs/space-and-traffic.md',
     'docs/quotas.md',
-    'docs/checking.md',
+    'docs/checking-linearizability.md',
     'docs/monitoring.md',
     'docs/etcd-api.md',
     'docs/gateway.md',
