@@ -30,9 +30,10 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
   'README.md': [
     { command: 'make run', ready },
     { command: /8101/, notRun: 'docs/shards.md has the same commands' },
-    { command: './synod get greeting', prints: /^hello$/m },
+    { command: 'KVService/Get', prints: /"value": "hello"/ },
+    { command: 'get greeting', prints: /^hello$/m },
     { command: 'check --duration', ...shortCheck },
-    { command: 'sim --seeds', replace: { '100': '1' } },
+    { command: 'sim --engine omnipaxos', replace: { '100': '1' } },
     { command: 'make test', notRun: 'CI runs it' },
     { command: './synod top', append: '--count 1' },
     { command: 'backups', notRun: 'docs/backup.md has the same commands' },
