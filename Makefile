@@ -135,6 +135,19 @@ $(TESTS_BUILT): $(BUILT) $(shell find test/. bench/. -name fixtures -prune -o -t
 package: build ## pack the npm packages synod and synod-client into build/
 	npm pack --silent --pack-destination build . ./build/synod-client
 
+.PHONY: node code-cache
+HOST_ARCH := $(subst x86_64,amd64,$(subst aarch64,arm64,$(shell uname -m)))
+
+node: build/node/bin/node ## put the Node.js of the release into build/node; needs micromamba and readelf
+
+build/node/bin/node: release/node-$(HOST_ARCH).txt release/node.js release/tools.js
+	node release/node.js $(HOST_ARCH) build/node
+
+# The bytecode of a bundle fits only the version of Node.js that wrote it. This writes it again, with the one in PATH.
+code-cache: build-tests
+	for bundle in $$(find $(CURDIR)/build/{src,test} -name '*.bundle.cjs'); do \
+	  node --eval 'require("./build/src/nodejs/code-cache.js").writeCodeCache(process.argv[1])' $$bundle; done
+
 # At a terminal the cluster gets a process group of its own (set -m): Ctrl-C would otherwise end make by the signal, and hide the
 # exit code. Without a terminal it replaces the shell, so that a signal to make reaches it.
 run: build ## run a cluster of three replicas on this machine

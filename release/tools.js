@@ -1,0 +1,34 @@
+import { execFileSync } from 'node:child_process';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { basename, join } from 'node:path';
+
+/** By Go's name, which is also in the names of etcd's archives. */
+const architectures = {
+  amd64: { conda: 'linux-64', node: 'x64' },
+  arm64: { conda: 'linux-aarch64', node: 'arm64' },
+};
+
+export function architectureOf(name) {
+  if (!Object.hasOwn(architectures, name)) throw new Error(`ARCH must be amd64 or arm64, not ${name}`);
+  return architectures[name];
+}
+
+/** Returns the standard output of a program, and throws if the program fails. */
+export const run = (program, words, options = {}) =>
+  execFileSync(program, words, { encoding: 'utf8', stdio: ['ignore', 'pipe', 'inherit'], ...options }).trim();
+
+export const filesIn = (folder) =>
+  readdirSync(folder, { recursive: true, withFileTypes: true })
+    .filter((entry) => entry.isFile())
+    .map((entry) => join(entry.parentPath, entry.name))
+    .sort();
+
+const isLicense = (path) => /^(licen[cs]e|copying|copyright|notice|patents|runtime\.library)/i.test(basename(path));
+
+/** Also searches subfolders, because packages include the code of others. */
+export const licenseFilesIn = (folder) => (existsSync(folder) ? filesIn(folder).filter(isLicense) : []);
+
+export function noticeOf(title, licenseFiles) {
+  const texts = new Set(licenseFiles.map((path) => readFileSync(path, 'utf8').trimEnd()));
+  return [`==> ${title} <==`, ...texts, ''].join('\n\n');
+}
