@@ -424,6 +424,10 @@ export class Replica<Opened extends Engine = Engine> {
     return this.#voteGuard.canVote && this.#outage() === '';
   }
 
+  get awaitsFounders(): boolean {
+    return this.#admission.awaitsFounders;
+  }
+
   /** Digest of the current state, in hexadecimal. */
   get digest(): string {
     return Buffer.from(this.#state.digest()).toString('hex');

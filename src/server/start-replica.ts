@@ -57,8 +57,14 @@ const alone = (options: SingleReplicaOptions): StartReplicaOptions => ({
   peers: [{ id: 1, address: '127.0.0.1:0' }],
 });
 
+/** A running replica of the engine `paxos` or `omnipaxos`. */
+export interface VotingReplica extends RunningReplica {
+  /** Whether it belongs to a new cluster, and cannot serve before more of the initial members have started. */
+  awaitsFounders(): boolean;
+}
+
 /** Like `startReplica`, with a configuration that is already validated. */
-export async function runReplica(config: ReplicaConfig): Promise<RunningReplica> {
+export async function runReplica(config: ReplicaConfig): Promise<VotingReplica> {
   const { cluster, logger, dataDirectory = null } = config;
   const node = await Node.open(config);
   const closing = new AbortController();
@@ -107,7 +113,8 @@ export async function runReplica(config: ReplicaConfig): Promise<RunningReplica>
     const advertised = registry.clientAddresses.get(registry.me);
     logger.info('listening', 'listening', { address, peerAddress, advertised, dataDirectory });
     const reporter = config.listeners.shared ? withKnownAddresses(replica) : replica;
-    return runningReplica(storage.me, address, peerAddress, reporter, close);
+    const running = runningReplica(storage.me, address, peerAddress, reporter, close);
+    return Object.assign(running, { awaitsFounders: () => opened.replica.awaitsFounders });
   } catch (error) {
     await close();
     throw error;

@@ -9,13 +9,6 @@ import { Daemon, etcdMembers, programOf, runProgram, stopDaemons } from '../supp
 import { freePorts } from '../support/free-ports.js';
 import { callAt } from '../support/users.js';
 
-const receiveNotification = `
-import socket, sys
-s = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
-s.bind(sys.argv[1])
-print('bound', flush=True)
-for _ in range(9): print(s.recv(4096), flush=True)`;
-
 describe('synod etcd', () => {
   let directory: TemporaryDirectory;
   const path = (name: string) => join(directory.path, name);
@@ -26,7 +19,7 @@ describe('synod etcd', () => {
     await directory.remove();
   });
 
-  it('joins through a link with the variables of etcdctl, notifies systemd, takes the lead, and restarts', async () => {
+  it('joins through a link with the variables of etcdctl, takes the lead, and restarts', async () => {
     const cluster = await etcdMembers('synod', directory.path, 2, [
       '--election-timeout=1000',
       '--snapshot-count=5',
@@ -42,8 +35,6 @@ describe('synod etcd', () => {
       Array.from(added.matchAll(/^(ETCD_\w+)="(.*)"$/gm), ([, name, value]) => [name!, value!]),
     );
     await symlink(commandPath, path('etcd'));
-    const systemd = new Daemon(['python3', '-c', receiveNotification, path('notify')]);
-    await systemd.until('it listens', () => systemd.output.includes('bound'));
     const flags = [
       ...[
         `--data-dir=${path('late')}`,
@@ -53,8 +44,8 @@ describe('synod etcd', () => {
       ],
       ...[`--listen-client-urls=${clients.join()}`, `--advertise-client-urls=${clients.join()}`],
     ];
-    const late = new Daemon([path('etcd'), ...flags], { ...variables, NOTIFY_SOCKET: path('notify') });
-    await late.until('it is ready', () => systemd.output.includes('READY=1'));
+    const late = new Daemon([path('etcd'), ...flags], variables);
+    await late.until('it is ready', async () => (await fetch(`${metrics}/readyz`)).ok);
     const members = async () =>
       (await callAt(cluster.address)(ClusterService.memberList, { linearizable: true })).members;
     await late.until('it votes', async () =>

@@ -1,24 +1,21 @@
-import { execFile } from 'node:child_process';
 import { apiVersion } from '../../api/etcd/maintenance.js';
 import { formatAddress, isLoopback } from '../../rpc/address.js';
 import type { Logger } from '../../runtime/logger.js';
 import type { ReplicaConfig } from '../../server/config.js';
 import { version } from '../../server/defaults.js';
-import type { RunningReplica } from '../../server/services/client-services.js';
 import { runReplica } from '../../server/start-replica.js';
 import { exitCodes, wrongUsage, type ExitCode } from '../errors.js';
 import { logLevels, pinoLogger } from '../logger.js';
 import { startFailure } from '../serve/failure.js';
 import { runServer, type ServerDefinition } from '../serve/run-server.js';
 import { replicaLine } from '../serve/startup-lines.js';
+import { replicaReadiness } from '../serve/systemd.js';
 import type { Terminal } from '../terminal.js';
 import { configOf, oneOf } from './config.js';
 import { dataDirectoryOf, nameOf } from './members.js';
 import { readSettings, type Settings } from './settings.js';
 import { restrictTls, trustOf } from './tls.js';
 import { waitForCertificates } from '../../server/tls.js';
-
-const pollMs = 100;
 
 function logDifferences(settings: Settings, config: ReplicaConfig, logger: Logger): void {
   const { replaced, unknown } = settings;
@@ -52,17 +49,6 @@ function logDifferences(settings: Settings, config: ReplicaConfig, logger: Logge
       logger.warn('listener-insecure', 'other machines can connect without TLS', {
         address: formatAddress(address),
       });
-}
-
-/** Node.js has no datagram Unix sockets, so systemd's own program sends the notification. */
-function notifyWhenServing(replica: RunningReplica, logger: Logger): void {
-  if (!replica.serving) {
-    setTimeout(notifyWhenServing, pollMs, replica, logger).unref();
-    return;
-  }
-  execFile('systemd-notify', ['--ready', `--pid=${process.pid}`], (error) => {
-    if (error !== null) logger.warn('notify-failed', 'cannot notify systemd', { error: error.message });
-  });
 }
 
 /** Applies --force-new-cluster, if it is set, and returns the configuration for the directory as it is then. @throws CommandFailure */
@@ -115,9 +101,9 @@ export async function etcdCommand(
   const start: ServerDefinition['start'] = async (onFailure) => {
     await waitForCertificates(config, logger);
     const server = await runReplica({ ...(await afterForce(settings, config, logger)), logger, onFailure });
-    if (process.env['NOTIFY_SOCKET']) notifyWhenServing(server, logger);
     const notice = `member ${name} is replica ${server.id}, and stores its state in ${config.dataDirectory}`;
-    return { server, notice, line: replicaLine(server.id, process.pid, server.address) };
+    const line = replicaLine(server.id, process.pid, server.address);
+    return { server, notice, line, readiness: replicaReadiness(server) };
   };
-  return runServer({ name: `member ${name}`, start }, terminal);
+  return runServer({ name: `member ${name}`, logger, start }, terminal);
 }

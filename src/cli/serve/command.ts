@@ -29,6 +29,7 @@ import {
   type ServerTlsFlags,
 } from './security.js';
 import { replicaLine, serverLine } from './startup-lines.js';
+import { replicaReadiness } from './systemd.js';
 import { waitForCertificates } from '../../server/tls.js';
 
 export interface ServeFlags extends ServerTlsFlags, PeerTlsFlags {
@@ -216,11 +217,12 @@ function replicaServer(
   const id = cluster.kind === 'founder' ? cluster.me : undefined;
   const peerAddress = formatAddress(config.peerAddress);
   const onPeerSocket = parentProcess && linkSwitch(parentProcess);
+  const logger = pinoLogger(logLevel, { replica: id ?? peerAddress });
   return {
     name: id === undefined ? `replica at ${peerAddress}` : `replica ${id}`,
     config,
+    logger,
     start: async (onFailure) => {
-      const logger = pinoLogger(logLevel, { replica: id ?? peerAddress });
       await waitForCertificates(config, logger);
       const server = await runReplica({ ...config, logger, onFailure, onPeerSocket });
       return {
@@ -228,6 +230,7 @@ function replicaServer(
         notice:
           (id === undefined ? learnerNotice(server) : undefined) ?? storageNotice(server.id, dataDirectory),
         line: replicaLine(server.id, process.pid, server.address),
+        readiness: replicaReadiness(server),
       };
     },
   };
@@ -258,13 +261,14 @@ function primaryBackupServer(flags: ServeFlags): ConfiguredServer {
   }
   const config = primaryBackupConfig({ ...nodeOptions(flags), id, address, viewService, pingIntervalMs });
   const name = id === undefined ? `server ${address}` : `replica ${id}`;
+  const logger = pinoLogger(logLevel, id === undefined ? { server: address } : { replica: id });
   return {
     name,
     config,
+    logger,
     start: async (onFailure) => {
       // Imported on demand: the modules of an engine take a while to load.
       const { runPrimaryBackup } = await import('../../server/start-primary-backup.js');
-      const logger = pinoLogger(logLevel, id === undefined ? { server: address } : { replica: id });
       await waitForCertificates(config, logger);
       const server = await runPrimaryBackup({ ...config, logger, onFailure });
       return {

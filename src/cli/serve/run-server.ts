@@ -2,16 +2,19 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { optimizeSooner } from '../../nodejs/compiler.js';
 import { abandonWork } from '../../nodejs/forced-exit.js';
 import { spaceOutCollections } from '../../nodejs/memory.js';
+import type { Logger } from '../../runtime/logger.js';
 import { TableDamage } from '../../runtime/table.js';
 import { CommandFailure, exitCodes, type ExitCode } from '../errors.js';
 import { whenAborted, type Terminal } from '../terminal.js';
 import { startFailure, stopFailure } from './failure.js';
 import type { ServerMessage } from './ipc.js';
+import { systemdNotifier, type Readiness, type StartNotifier } from './systemd.js';
 
 /** A replica, a primary/backup server or the view service. */
 export interface ServerDefinition {
   /** For error messages: `replica 1`. */
   readonly name: string;
+  readonly logger: Logger;
   /** @param onFailure called when the server has stopped itself after an error */
   readonly start: (onFailure: (error: unknown) => void) => Promise<StartedServer>;
 }
@@ -22,6 +25,8 @@ interface StartedServer {
   readonly notice: string;
   /** Printed on standard output, for programs. */
   readonly line: string;
+  /** Default: the server is ready as soon as it listens. */
+  readonly readiness?: Readiness;
 }
 
 interface RunningServer {
@@ -48,11 +53,14 @@ export async function runServer(server: ServerDefinition, terminal: Terminal): P
       ...(parentProcess === undefined ? [] : [parentProcess.disconnected]),
     ]),
   );
+  // The replicas of `dev` inherit its environment, but none of them is the main process of a unit.
+  const systemd = parentProcess === undefined ? systemdNotifier(server.logger) : undefined;
+  systemd?.start();
   try {
     let lastRepairMs = -Infinity;
     // The limit ends a loop if the damage is found again, for instance because a full disk had no room to mark the file.
     const mayRepair = (): boolean => performance.now() - lastRepairMs > repairIntervalMs;
-    while ((await runUntilStopped(stopped, server, terminal, mayRepair)) === 'damaged')
+    while ((await runUntilStopped(stopped, server, terminal, mayRepair, systemd)) === 'damaged')
       lastRepairMs = performance.now();
     return exitCodes.done;
   } catch (error) {
@@ -60,6 +68,8 @@ export async function runServer(server: ServerDefinition, terminal: Terminal): P
     // The parent process prints the error.
     await notifyParent(terminal, { kind: 'failed', message: error.message });
     return error.exitCode;
+  } finally {
+    systemd?.stop();
   }
 }
 
@@ -76,6 +86,7 @@ async function runUntilStopped(
   { name, start }: ServerDefinition,
   terminal: Terminal,
   mayRepair: () => boolean,
+  systemd: StartNotifier | undefined,
 ): Promise<'stopped' | 'damaged'> {
   let onFailure: (error: unknown) => void = () => undefined;
   const failure = new Promise<unknown>((resolve) => (onFailure = resolve));
@@ -90,7 +101,8 @@ async function runUntilStopped(
   // Node.js cannot use the code cache of its own modules once a flag has changed, so this follows the start.
   spaceOutCollections();
   optimizeSooner();
-  const { server, notice, line } = started;
+  const { server, notice, line, readiness } = started;
+  systemd?.onListening(readiness);
   // If `dev` has started the server, it prints its own messages.
   if (terminal.parentProcess === undefined) {
     terminal.note(notice);

@@ -17,15 +17,16 @@ export interface ViewdFlags extends ServerTlsFlags {
 }
 
 /** Runs the view service until it is stopped. @throws CommandFailure */
-export const viewdCommand = (flags: ViewdFlags, terminal: Terminal): Promise<ExitCode> =>
-  runServer(
+export function viewdCommand(flags: ViewdFlags, terminal: Terminal): Promise<ExitCode> {
+  const logger = pinoLogger(flags.logLevel, { viewService: flags.listen });
+  return runServer(
     {
       name: 'viewd',
+      logger,
       start: async () => {
         const tls = serverTls(flags);
         const plain = tls === undefined ? [{ address: flags.listen, remedy: clientTlsRemedy }] : [];
         checkExposure(plain, flags, terminal);
-        const logger = pinoLogger(flags.logLevel, { viewService: flags.listen });
         await waitForCertificates({ tls }, logger);
         const server = await startViewService({
           address: flags.listen,
@@ -45,3 +46,4 @@ export const viewdCommand = (flags: ViewdFlags, terminal: Terminal): Promise<Exi
     },
     terminal,
   );
+}

@@ -117,6 +117,12 @@ export class VotingAdmission {
     );
   }
 
+  /** Whether the cluster is new, as far as the peers that respond know, and too few of them have started to record this replica. */
+  get awaitsFounders(): boolean {
+    if (this.#hasFailed || this.#objections.size > 0) return false;
+    return this.#hasAskedAll && this.#confirmed.size < this.#needed;
+  }
+
   /** @param hasJoined whether this replica is no founder: a peer may not have applied its registration yet */
   onHelloOutcome(peer: ReplicaId, outcome: Hello | Error, hasJoined: boolean): void {
     if (!(outcome instanceof Error)) this.onReport(peer, outcome.reportedPeers);
@@ -215,13 +221,14 @@ export class VotingAdmission {
     return this.#options.isConfirmed || others === 0 ? 0 : majorityOf(others);
   }
 
+  get #hasAskedAll(): boolean {
+    const { members, me } = this.#options.registry;
+    return members.every(({ id, address }) => id === me || address === '' || this.#answered.has(id));
+  }
+
   get #isReady(): boolean {
     if (this.#isSuspended || this.#hasFailed) return false;
-    const { members, me } = this.#options.registry;
-    return (
-      members.every(({ id, address }) => id === me || address === '' || this.#answered.has(id)) &&
-      this.#confirmed.size >= this.#needed
-    );
+    return this.#hasAskedAll && this.#confirmed.size >= this.#needed;
   }
 
   #admitWhenReady(): void {

@@ -293,3 +293,22 @@ describe('voting admission', () => {
     expect(failures).to.deep.equal([]);
   });
 });
+
+describe('whether a replica awaits the other founders', () => {
+  it('holds from when it has asked all peers until enough have recorded it', async () => {
+    const fixture = await new AdmissionFixture(3).start();
+    await fixture.responded(2);
+    expect(fixture.admission.awaitsFounders).to.equal(false);
+    await fixture.failed(3);
+    expect(fixture.admission.awaitsFounders).to.equal(true);
+    await fixture.responded(3);
+    expect(fixture.admission.awaitsFounders).to.equal(false);
+  });
+
+  it('does not hold for an empty directory in an existing cluster', async () => {
+    const fixture = await new AdmissionFixture(3).start();
+    await fixture.responded(2, [own({ incarnation: incarnation('earlier') })]);
+    await fixture.failed(3);
+    expect(fixture.admission.awaitsFounders).to.equal(false);
+  });
+});
