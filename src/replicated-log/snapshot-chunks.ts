@@ -12,6 +12,9 @@ export interface SnapshotChunk {
   readonly last: boolean;
 }
 
+/** A long history with few superseded versions yields no chunk for minutes, and the receiver would give up. */
+export const keepaliveMs = 1000;
+
 /** Says that the sender is still searching for the content of this chunk. Only peers with state version 8 or later accept it. */
 export const keepaliveFor = (number: number): SnapshotChunk => ({
   number,

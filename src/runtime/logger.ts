@@ -10,6 +10,7 @@ export type LogEvent =
   | 'connection-limit-reached'
   | 'handler-failed'
   | 'state-file-created'
+  | 'state-file-copied'
   | 'state-file-unusable'
   | 'state-file-unsupported'
   | 'state-scrubbed'

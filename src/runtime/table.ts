@@ -1,6 +1,9 @@
 import { dataViewOf, writeBinaryString } from './bytes.js';
+import type { CancelSignal } from './cancellation.js';
 
-/** Keys have one code unit for each byte, and at most 1,978 of them. */
+export const keyLimitBytes = 1978;
+
+/** Keys have one code unit for each byte, and at most `keyLimitBytes` of them. */
 export type Row = readonly [key: string, value: Buffer];
 
 /** An ordered map of bytes in a file. Reads throw `TableDamage` instead of returning a row that was not written, and `StorageFailure` if the system refuses them. */
@@ -33,6 +36,8 @@ export interface Table {
   prefetch(key: string): Promise<void>;
   /** As `prefetch`, for the rows of a long read. It does not delay `prefetch`. */
   readAhead(keys: string[]): Promise<void>;
+  /** As `prefetch`, for a read of all rows. It never rejects. */
+  preload?(signal: CancelSignal): Promise<void>;
   /** Memory of `partLimitBytes` with any content, which a commit to this table passes on without a copy. Undefined if none is left. */
   takePart?(): Buffer | undefined;
   /** Atomic and durable. Reads can see the batch before this resolves. Calls must not overlap. @throws NoSpaceError */

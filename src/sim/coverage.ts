@@ -195,6 +195,7 @@ export const counterGroups: readonly CounterGroup[] = [
       'state-file-created',
       'snapshot-fetched',
       'snapshot-installed',
+      'state-file-copied',
       'snapshot-transfer-failed',
       'backlog-applied',
       'idle sessions opened',

@@ -55,6 +55,8 @@ export interface StateVersion {
   readonly hasParentHistory: boolean;
   /** A prefix can have a quota; see quotas/. */
   readonly hasQuotas: boolean;
+  /** A peer can get the rows of a state file in place of a snapshot, so all replicas must read the same rows. */
+  readonly copiesRows: boolean;
   /** Sessions and request ids belong to users, and a full table evicts from the user with the most; see shares.ts. */
   readonly hasOwners: boolean;
   /** A replica writes the snapshot format of the active version, so that replicas that are not upgraded yet can read it. */
@@ -94,6 +96,7 @@ const initial: StateVersion = {
   importsInParts: false,
   hasParentHistory: false,
   hasQuotas: false,
+  copiesRows: false,
   hasOwners: false,
   snapshotFormat: 1,
   digestBytes: 48,
@@ -184,6 +187,7 @@ const withBoundedSlots: StateVersion = {
   hasParentHistory: true,
   boundsSlots: true,
   hasQuotas: true,
+  copiesRows: true,
 };
 
 const all = [

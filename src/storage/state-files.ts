@@ -73,12 +73,14 @@ export class StateFiles {
   }
 
   /** @throws TableDamage, NoSpaceError, StorageFailure */
-  async open(name: string, create = false): Promise<StateFile> {
+  async open(name: string, create = false, reportsDamage = true): Promise<StateFile> {
     try {
       const table = await this.disk.openTable?.(name, {
         create,
         expectedBytes: this.expectedBytes,
-        onDamage: (error) => this.damaged.emit(name, error),
+        onDamage: (error) => {
+          if (reportsDamage) this.damaged.emit(name, error);
+        },
         onFailure: (error) => this.failed.emit(error),
       });
       if (table === undefined) throw new Error('lmdb has no binary that runs on this platform');
@@ -93,6 +95,11 @@ export class StateFiles {
   /** @throws NoSpaceError, StorageFailure */
   create(): Promise<StateFile> {
     return this.open(this.#nextName() + temporarySuffix, true);
+  }
+
+  /** As `create`, for the rows of a peer. Damage in them is not this replica's, so it is only thrown until the file is published. */
+  createUnverified(): Promise<StateFile> {
+    return this.open(this.#nextName() + temporarySuffix, true, false);
   }
 
   /** Gives a complete file its final name, and opens it again. @throws StorageFailure */

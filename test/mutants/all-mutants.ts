@@ -6,6 +6,7 @@ import { durabilityMutants } from './durability.js';
 import { fastPathMutants } from './fast-paths.js';
 import { logMutants } from './log.js';
 import { membershipMutants } from './membership.js';
+import { copiedRowMutants } from './copied-rows.js';
 import { largeStoreMutants } from './large-stores.js';
 import type { Mutant } from './mutant.js';
 import { neighbourMutants } from './neighbours.js';
@@ -34,6 +35,7 @@ export const mutants: readonly Mutant[] = [
   ...versionedStoreMutants,
   ...stateFileMutants,
   ...largeStoreMutants,
+  ...copiedRowMutants,
   ...neighbourMutants,
   ...requestQueueMutants,
   ...apiMutants,

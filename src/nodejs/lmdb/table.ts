@@ -7,6 +7,7 @@ import { statSync, writeFileSync } from 'node:fs';
 import { stat, truncate } from 'node:fs/promises';
 import { constants } from 'node:os';
 import type { Transaction } from 'lmdb';
+import type { CancelSignal } from '../../runtime/cancellation.js';
 import { errorMessage } from '../../runtime/errors.js';
 import { checksumBytes, ReadExpired, TableDamage, type Table, type TableBatch } from '../../runtime/table.js';
 import { NoSpaceError, type TableOptions } from '../../storage/disk.js';
@@ -22,6 +23,7 @@ import {
   syncTableFile,
 } from './file-check.js';
 import { mapFile, reachBytes, type Mapping } from './mapping.js';
+import { preloadFile } from './preload.js';
 import { withoutShortWrites } from './short-writes.js';
 import { WriterThread } from './writer-thread.js';
 
@@ -188,6 +190,11 @@ class LmdbTable implements Table {
 
   readAhead(keys: string[]): Promise<void> {
     return (this.#readAhead = this.#readAhead.then(() => this.#load(keys)));
+  }
+
+  preload(signal: CancelSignal): Promise<void> {
+    // The reads that follow report any failure.
+    return preloadFile(this.path, this.fileBytes, signal).catch(() => undefined);
   }
 
   takePart(): Buffer | undefined {

@@ -9,10 +9,11 @@ import type { KeyValueStateMachine } from '../../state/machine.js';
 import { StorageFailure } from '../../storage/errors.js';
 import { NoSpaceError } from '../../storage/disk.js';
 import type { SnapshotFiles, SnapshotFileWriter } from '../../storage/snapshots/files.js';
+import { IncomingRows } from '../state-file/incoming-rows.js';
 import { IncomingState } from '../state-file/incoming.js';
 import type { StateKeeper } from '../state-file/keeper.js';
 import type { LogReceiver } from './log-receiver.js';
-import type { PullRequest, SnapshotLink } from './transfer.js';
+import type { PullRequest, SnapshotLink, TransferChunk } from './transfer.js';
 
 /** A transfer without a chunk for this long is cancelled. */
 const stallLimitMs = 5000;
@@ -44,8 +45,9 @@ export interface SnapshotFetcherOptions {
 
 /** A partially received snapshot. */
 interface Download {
-  readonly through: Slot;
-  readonly incoming: IncomingState;
+  /** Can rise while rows arrive. */
+  through: Slot;
+  readonly incoming: IncomingState | IncomingRows;
   /** Undefined once the state goes to a state file. */
   writer: SnapshotFileWriter | undefined;
   nextChunk: number;
@@ -73,6 +75,8 @@ class NoSpaceForSnapshot extends UnusableSnapshot {}
  * Fetches the state from a peer when the missing log entries are compacted (R12). The chunks are verified, written to disk
  * and built into a new state, which then replaces the current one in one turn. An interrupted transfer resumes, or starts
  * again if the peer has a newer snapshot. A peer that has the missing entries in its backlog sends these instead (R24).
+ *
+ * A large state first comes as the rows of the peer's file. If that fails for any reason, the further attempts fetch snapshots.
  */
 export class SnapshotFetcher {
   readonly #options: SnapshotFetcherOptions;
@@ -82,6 +86,7 @@ export class SnapshotFetcher {
   /** A peer has compacted the slots through this one, as it says. Forgotten after each complete transfer. */
   #compactedThrough = -1;
   #isFetching = false;
+  #hasTriedRows = false;
   #work: Promise<void> = Promise.resolve();
 
   constructor(options: SnapshotFetcherOptions) {
@@ -112,6 +117,7 @@ export class SnapshotFetcher {
   async #run(first: ReplicaId | undefined): Promise<void> {
     const { registry, clock, onFailure } = this.#options;
     this.#isFetching = true;
+    this.#hasTriedRows = false;
     // The members can change between two attempts.
     const peers = () => [
       ...(first === undefined ? [] : [first]),
@@ -123,6 +129,10 @@ export class SnapshotFetcher {
       for (let attempt = 0; this.#isNeeded() && peers().length > 0;) {
         const peer = peers()[attempt % peers().length];
         if (peer !== undefined) download = await this.#fetchFrom(peer, download);
+        if (download?.incoming instanceof IncomingRows) {
+          await discard(download);
+          download = undefined;
+        }
         await this.#options.logReceiver?.finish();
         if (!this.#isNeeded()) break;
         if (download?.incoming.isOnDisk !== true || (download.failures += 1) >= resumeAttempts) attempt += 1;
@@ -171,9 +181,12 @@ export class SnapshotFetcher {
           stop();
           break;
         }
+        if (body.fileBytes !== undefined && request.rowsAboveBytes === undefined)
+          throw new Error('the rows of a state file were not requested');
+        if (download?.incoming instanceof IncomingRows) download.through = through;
         if (download?.through !== body.through) {
           await discard(download);
-          download = await this.#begin(body.through);
+          download = await this.#begin(body);
         }
         await this.#receive(download, body.chunk);
         if (body.chunk.last) {
@@ -205,10 +218,16 @@ export class SnapshotFetcher {
   /** The log is of no use to a replica that has lost its state, or has begun with a snapshot. */
   #requestFor(download: Download | undefined): PullRequest {
     if (download !== undefined) return { through: download.through, firstChunk: download.nextChunk };
-    const { log, logReceiver } = this.#options;
+    const { log, logReceiver, keeper } = this.#options;
     const { applied } = log;
     const takesLog = logReceiver !== undefined && applied !== undefined && applied >= this.#missingThrough;
-    return { through: undefined, firstChunk: 0, ...(takesLog && { nextSlot: applied + 1 }) };
+    const takesRows = keeper?.options.files.isSupported === true && !this.#hasTriedRows;
+    return {
+      through: undefined,
+      firstChunk: 0,
+      ...(takesLog && { nextSlot: applied + 1 }),
+      ...(takesRows && { rowsAboveBytes: keeper.options.memoryBytes }),
+    };
   }
 
   async #receive(download: Download, chunk: SnapshotChunk): Promise<void> {
@@ -231,9 +250,14 @@ export class SnapshotFetcher {
       });
   }
 
-  async #begin(through: Slot): Promise<Download> {
+  async #begin({ through, fileBytes }: TransferChunk): Promise<Download> {
     const { state, keeper, snapshots, logger } = this.#options;
     logger.info('snapshot-fetched', 'fetching a snapshot', { through });
+    if (fileBytes !== undefined && keeper !== undefined) {
+      this.#hasTriedRows = true;
+      const incoming = new IncomingRows(state, keeper.options, fileBytes, this.#closing.signal);
+      return { through, incoming, writer: undefined, nextChunk: 0, failures: 0 };
+    }
     const writer = await asLocalFailure(snapshots?.begin(through));
     return {
       through,
@@ -261,6 +285,8 @@ export class SnapshotFetcher {
     await incoming.install((install) => log.installSnapshot(through, install));
     if (writer !== undefined) await snapshots?.removeOlder(through);
     await onInstalled(through);
+    if (incoming instanceof IncomingRows)
+      logger.info('state-file-copied', 'copied and verified the state file of a peer', { through });
     logger.info('snapshot-installed', 'installed a snapshot', { through });
   }
 }

@@ -17,6 +17,7 @@ import { LogCompactor, type CompactorStorage, type LogLimits } from './compactor
 import { SnapshotFetcher } from './fetcher.js';
 import { LogReceiver } from './log-receiver.js';
 import { SnapshotProvider } from './provider.js';
+import { RowChunks } from './row-chunks.js';
 import type { SnapshotLink } from './transfer.js';
 
 export interface SnapshotManagerOptions {
@@ -72,7 +73,14 @@ export class SnapshotManager {
     const activeTransferSlots = (): Slot[] => this.provider.activeTransferSlots();
     const backlog = directory && new Backlog({ ...options, files: directory.backlog, activeTransferSlots });
     const logReceiver = new LogReceiver({ ...options, cover: (through) => this.#compactor.cover(through) });
-    this.provider = new SnapshotProvider({ ...options, backlog, refusalReason: () => this.#refusalReason() });
+    const newRowChunks = (peerMemoryBytes: number): RowChunks | undefined =>
+      keeper?.isWorthCopying(peerMemoryBytes) === true ? new RowChunks(keeper, options.onFailure) : undefined;
+    this.provider = new SnapshotProvider({
+      ...options,
+      backlog,
+      newRowChunks,
+      refusalReason: () => this.#refusalReason(),
+    });
     this.#fetcher = new SnapshotFetcher({
       ...options,
       keeper,

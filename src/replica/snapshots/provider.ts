@@ -3,22 +3,26 @@ import type { KeyValueStateMachine } from '../../state/machine.js';
 import type { Envelope } from '../../replicated-log/header.js';
 import type { ReplicaId, Slot } from '../../replicated-log/ids.js';
 import { PeerRefusal, type PeerRegistry } from '../../replicated-log/peer-registry.js';
-import { keepaliveFor, numberedSteps, type SnapshotChunk } from '../../replicated-log/snapshot-chunks.js';
+import {
+  keepaliveFor,
+  keepaliveMs,
+  numberedSteps,
+  type SnapshotChunk,
+} from '../../replicated-log/snapshot-chunks.js';
 import type { Snapshotable, StateSnapshot } from '../../replicated-log/state-machine.js';
 import { CallError } from '../../rpc/call-error.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import type { Clock } from '../../runtime/clock.js';
+import { errorMessage } from '../../runtime/errors.js';
 import type { ProposableLog } from '../frontend.js';
 import type { Backlog } from './backlog.js';
+import type { RowChunks } from './row-chunks.js';
 import type { PullRequest, TransferChunk } from './transfer.js';
 
 /** A transfer holds back log truncation for at most 10 minutes; then it must restart with a newer snapshot (R12). */
 const transferLimitMs = 10 * 60_000;
 /** It may take longer if it sends at least 10 chunks a second. */
 const chunkLimitMs = 100;
-
-/** A long history with few superseded versions yields no chunk for minutes, and the receiver would give up. */
-const keepaliveMs = 1000;
 
 const isKeepaliveDue = ({ isOnDisk }: StateSnapshot, silentMs: number): boolean =>
   isOnDisk === true && silentMs >= keepaliveMs;
@@ -64,6 +68,13 @@ class Transfer {
   }
 }
 
+/** The rows of the state file on their way to one peer, or in its verification. They need the later log, but no history. */
+interface RowTransfer {
+  readonly through: Slot;
+  readonly endMs: number;
+  readonly snapshot: Pick<StateSnapshot, 'isOnDisk' | 'hold'>;
+}
+
 /** A peer that receives the backlog, or has installed a state file and receives the log that was written meanwhile. */
 interface CatchUp {
   readonly through: Slot;
@@ -80,6 +91,8 @@ export interface SnapshotProviderOptions {
   /** Why this replica must not serve its state (R13); undefined if it may. */
   readonly refusalReason: () => string | undefined;
   readonly backlog?: Pick<Backlog, 'read'> | undefined;
+  /** Returns undefined if the peer gets a snapshot. */
+  readonly newRowChunks?: (peerMemoryBytes: number) => RowChunks | undefined;
 }
 
 const unavailable = (message: string): CallError =>
@@ -119,7 +132,8 @@ export async function* snapshotChunks(state: Snapshotable, clock: Clock): AsyncI
 /** Serves snapshots to peers that need compacted log entries. A snapshot is the state at the time of the request. */
 export class SnapshotProvider {
   readonly #options: SnapshotProviderOptions;
-  readonly #transfers = new Map<ReplicaId, Transfer>();
+  readonly #transfers = new Map<ReplicaId, Transfer | RowTransfer>();
+  readonly #rowStreams = new Map<ReplicaId, RowChunks>();
   readonly #catchUps = new Map<ReplicaId, CatchUp>();
 
   constructor(options: SnapshotProviderOptions) {
@@ -169,11 +183,14 @@ export class SnapshotProvider {
     { header, body }: Envelope<PullRequest>,
     signal: CancelSignal,
   ): AsyncIterable<Envelope<TransferChunk>> {
-    const { registry, clock, refusalReason } = this.#options;
+    const { registry, clock, refusalReason, newRowChunks } = this.#options;
     registry.acceptHeader(header);
     const reason = refusalReason();
     if (reason !== undefined) throw new PeerRefusal('closed', reason);
+    this.#rowStreams.get(header.from)?.close();
     if (body.nextSlot !== undefined && (yield* this.#sendLog(header.from, body.nextSlot, signal))) return;
+    const rows = body.rowsAboveBytes === undefined ? undefined : newRowChunks?.(body.rowsAboveBytes);
+    if (rows !== undefined) return yield* this.#sendRows(header.from, rows, signal);
     const transfer = this.#transferTo(header.from, body.through);
     let next = transfer.through === body.through ? body.firstChunk : 0;
     let sentMs = clock.now();
@@ -220,10 +237,33 @@ export class SnapshotProvider {
     return number > 0;
   }
 
+  async *#sendRows(
+    peer: ReplicaId,
+    rows: RowChunks,
+    signal: CancelSignal,
+  ): AsyncGenerator<Envelope<TransferChunk>, void> {
+    const { registry, clock, refusalReason } = this.#options;
+    this.#rowStreams.set(peer, rows);
+    try {
+      for await (const body of rows.read(signal)) {
+        // The copy includes slots that are applied after the request (R13).
+        const reason = refusalReason();
+        if (reason !== undefined) throw new Error(reason);
+        const endMs = clock.now() + Math.max(transferLimitMs, chunkLimitMs * body.chunk.number);
+        this.#transfers.set(peer, { through: body.through, endMs, snapshot: { isOnDisk: true } });
+        yield registry.envelope(peer, body);
+      }
+    } catch (error) {
+      throw unavailable(errorMessage(error));
+    } finally {
+      if (this.#rowStreams.get(peer) === rows) this.#rowStreams.delete(peer);
+    }
+  }
+
   #transferTo(peer: ReplicaId, requested: Slot | undefined): Transfer {
     this.#removeExpired();
     const current = this.#transfers.get(peer);
-    if (current !== undefined && current.through === requested && !current.hasFailed) return current;
+    if (current instanceof Transfer && current.through === requested && !current.hasFailed) return current;
     const snapshot = this.#options.state.snapshot();
     if (snapshot.through === undefined) {
       throw new PeerRefusal('closed', `replica ${this.#options.registry.me} has applied nothing yet`);

@@ -5,9 +5,14 @@ import type { PullRequest, TransferChunk } from './transfer.js';
 
 export const pullRequestCodec: Codec<PullRequest, PullSnapshotRequest> = {
   write: ({ header, body }) => ({ header: headerToWire(header), ...body }),
-  read: ({ header, through, firstChunk, nextSlot }) => ({
+  read: ({ header, through, firstChunk, nextSlot, rowsAboveBytes }) => ({
     header: headerFromWire(header),
-    body: { through, firstChunk, ...(nextSlot !== undefined && { nextSlot }) },
+    body: {
+      through,
+      firstChunk,
+      ...(nextSlot !== undefined && { nextSlot }),
+      ...(rowsAboveBytes !== undefined && { rowsAboveBytes }),
+    },
   }),
 };
 
@@ -17,9 +22,15 @@ export const transferChunkCodec: Codec<TransferChunk, PullSnapshotResponse> = {
     through: body.through,
     chunk: chunkToWire(body.chunk),
     firstSlot: body.firstSlot,
+    fileBytes: body.fileBytes,
   }),
-  read: ({ header, through, chunk, firstSlot }) => ({
+  read: ({ header, through, chunk, firstSlot, fileBytes }) => ({
     header: headerFromWire(header),
-    body: { through, chunk: chunkFromWire(chunk), ...(firstSlot !== undefined && { firstSlot }) },
+    body: {
+      through,
+      chunk: chunkFromWire(chunk),
+      ...(firstSlot !== undefined && { firstSlot }),
+      ...(fileBytes !== undefined && { fileBytes }),
+    },
   }),
 };

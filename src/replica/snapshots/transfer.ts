@@ -11,6 +11,8 @@ export interface PullRequest {
   readonly firstChunk: number;
   /** Set if the log from this slot on would do in place of a snapshot. */
   readonly nextSlot?: Slot | undefined;
+  /** Set if the rows of a state file would do for a store above this size. */
+  readonly rowsAboveBytes?: number | undefined;
 }
 
 /** One chunk of the snapshot of slot `through`. */
@@ -19,6 +21,8 @@ export interface TransferChunk {
   readonly chunk: SnapshotChunk;
   /** Set if the chunk is no part of a snapshot, but a `LogPart` from this slot on. */
   readonly firstSlot?: Slot | undefined;
+  /** Set if the chunk has rows of a state file of about this size; see `RowChunks`. */
+  readonly fileBytes?: number | undefined;
 }
 
 export interface SnapshotLink {

@@ -10,7 +10,16 @@ import { ReservedSlices } from '../../runtime/time-slices.js';
 /** Takes the parts and the commits in their order. The memory of a batch is reused when its promise has settled. */
 export type CopyTarget = Pick<Table, 'commit'>;
 
-export class RowCopy {
+/** A copy in progress, to a file or to a peer. */
+export interface Mirror {
+  /** Is called before each commit, which then reuses the memory of the batch. It must not fail. */
+  mirror(batch: TableBatch): Promise<void> | void;
+  /** Is called when all reads see that commit. */
+  committed?(): void;
+  fail(error: unknown): void;
+}
+
+export class RowCopy implements Mirror {
   #nextKey: string | undefined = '\0';
   #failure: unknown;
 
@@ -56,7 +65,7 @@ export class RowCopy {
 export async function commitMirrored(
   table: Table,
   batch: TableBatch,
-  copies: readonly RowCopy[],
+  copies: readonly Mirror[],
 ): Promise<void> {
   for (const copy of copies) await copy.mirror(batch);
   try {
@@ -66,4 +75,5 @@ export async function commitMirrored(
     for (const copy of copies) copy.fail(error);
     throw error;
   }
+  for (const copy of copies) copy.committed?.();
 }

@@ -3,6 +3,7 @@ import type { Clock } from '../../runtime/clock.js';
 import { TableBatch } from '../../runtime/table.js';
 import { TimeSlices } from '../../runtime/time-slices.js';
 import type { KeyValueStateMachine } from '../../state/machine.js';
+import type { StoredVersions } from '../../state/mvcc/disk/backend.js';
 import { TableBuilder } from '../../state/mvcc/disk/builder.js';
 import { entryBytes } from '../../state/quota.js';
 import type { StateBuilder } from '../../state/snapshot/builder.js';
@@ -37,6 +38,35 @@ export async function addRest(
     await clock.sleep(0);
   }
   return totalBytes;
+}
+
+/** Calls its argument unless the state has overtaken the snapshot. */
+export type RunInstall = (install: () => void) => Promise<void> | void;
+
+/** A finished state, with its temporary file and the reader of that file unless it is in memory. */
+export interface ReceivedState {
+  readonly builder: StateBuilder;
+  readonly file: StateFile | undefined;
+  readonly stored: StoredVersions | undefined;
+}
+
+export async function installState(
+  files: StateFiles | undefined,
+  { builder, file: temporary, stored }: ReceivedState,
+  run: RunInstall = (install) => install(),
+): Promise<void> {
+  const through = builder.header?.through ?? -1;
+  const file = temporary && (await files?.publish(temporary));
+  if (file !== undefined && stored !== undefined) stored.table = file.table;
+  const previous = files?.current;
+  // The log may begin after this snapshot even if it is not installed. Its file then stays until a commit covers its slot.
+  if (file !== undefined) files?.overtaken.set(file.name, through);
+  await run(() => {
+    builder.install();
+    if (file !== undefined) files?.overtaken.delete(file.name);
+    if (files !== undefined) files.current = file && { ...file, through };
+  });
+  if (previous !== undefined && previous !== files?.current) await files?.remove(previous.name);
 }
 
 /** Builds a state from the chunks of a snapshot: in memory while it is small, and else in a new state file. */
@@ -95,27 +125,11 @@ export class IncomingState {
     return built;
   }
 
-  /**
-   * After `finish`: makes the file durable, and replaces the state and its file.
-   * @param run calls its argument unless the state has overtaken the snapshot
-   */
-  async install(run = (install: () => void): Promise<void> | void => install()): Promise<void> {
-    const files = this.options?.files;
-    const through = this.#builder.header?.through ?? -1;
-    if (files !== undefined && this.#file !== undefined && this.#versions !== undefined) {
-      this.#file = await files.publish(this.#file);
-      this.#versions.stored.table = this.#file.table;
-    }
-    const [previous, file] = [files?.current, this.#file];
+  /** After `finish`: makes the file durable, and replaces the state and its file. */
+  async install(run?: RunInstall): Promise<void> {
+    const built = { builder: this.#builder, file: this.#file, stored: this.#versions?.stored };
+    await installState(this.options?.files, built, run);
     this.#file = undefined;
-    // The log may begin after this snapshot even if it is not installed. Its file then stays until a commit covers its slot.
-    if (file !== undefined) files?.overtaken.set(file.name, through);
-    await run(() => {
-      this.#builder.install();
-      if (file !== undefined) files?.overtaken.delete(file.name);
-      if (files !== undefined) files.current = file && { ...file, through };
-    });
-    if (previous !== undefined && previous !== files?.current) await files?.remove(previous.name);
   }
 
   /** Removes an incomplete file. */

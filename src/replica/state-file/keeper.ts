@@ -3,12 +3,15 @@
  * and it begins and ends between slots. writer.ts does the writing.
  */
 
-import { ReadExpired } from '../../runtime/table.js';
+import type { Slot } from '../../replicated-log/ids.js';
+import type { CancelSignal } from '../../runtime/cancellation.js';
+import { ReadExpired, type Table } from '../../runtime/table.js';
 import { commitBytesPerChange, type Backend } from '../../state/mvcc/disk/backend.js';
 import type { VersionedStore } from '../../state/mvcc/store.js';
 import { entryBytes } from '../../state/quota.js';
 import type { StateFile } from '../../storage/state-files.js';
 import { RowCopy } from './copy.js';
+import { OutgoingRows } from './outgoing-rows.js';
 import { StateWriter, type WriterOptions } from './writer.js';
 
 /** Applying pauses when this many commits' worth of changes wait in memory. */
@@ -94,7 +97,7 @@ export class StateKeeper {
   }
 
   /** Runs work during which no commit begins. */
-  exclusively<Value>(work: () => Promise<Value>): Promise<Value> {
+  exclusively<Value>(work: () => Promise<Value> | Value): Promise<Value> {
     const result = this.#queue.then(work);
     this.#queue = result.catch(() => undefined);
     return result;
@@ -132,6 +135,43 @@ export class StateKeeper {
     return (this.#defragmented ??= this.#defragment().finally(() => (this.#defragmented = undefined)));
   }
 
+  /** Whether a peer that moves a larger state to a file gets this state faster as rows than as a snapshot. */
+  isWorthCopying(peerMemoryBytes: number): boolean {
+    const { versions: store, version } = this.options.state;
+    if (store?.backend.table === undefined || !version.copiesRows) return false;
+    // A snapshot leaves out the compacted records that upkeep has not deleted yet.
+    const compactedBytes = store.backend.reclaimableBytes - (store.backend.table.unusedBytes ?? 0);
+    return bytesOf(store) > Math.max(peerMemoryBytes, compactedBytes);
+  }
+
+  /** Begins a copy of the rows for a peer. @param ended must abort when the copy is no longer used @throws ReadExpired */
+  copyToPeer(
+    ended: CancelSignal,
+    queueBytes = congestionFactor * this.#commitBytes(),
+  ): Promise<OutgoingRows> {
+    const { copies } = this.#writer;
+    const backend = this.#backend;
+    const table = (): Table => this.#fileOf(backend).table;
+    const detach = (): Promise<Slot> =>
+      this.exclusively(() => {
+        copies.delete(rows);
+        return this.#fileOf(backend).through;
+      });
+    const rows = new OutgoingRows({ table, detach }, this.options.clock, {
+      partBytes: this.#commitBytes(),
+      queueBytes,
+    });
+    ended.addEventListener('abort', () => {
+      copies.delete(rows);
+      rows.fail(new Error('the transfer has ended'));
+    });
+    return this.exclusively(() => {
+      if (ended.aborted) throw new ReadExpired();
+      copies.add(rows);
+      return rows;
+    });
+  }
+
   /** Resolves when no write is in progress. */
   async close(): Promise<void> {
     this.#writer.isClosed = true;
@@ -141,6 +181,14 @@ export class StateKeeper {
 
   get #backend(): Backend | undefined {
     return this.options.state.versions?.backend;
+  }
+
+  /** @throws ReadExpired if a snapshot has replaced the store of this backend */
+  #fileOf(backend: Backend | undefined): StateFile & { readonly through: Slot } {
+    const { current } = this.options.files;
+    if (this.#writer.isClosed || current === undefined || current.table !== backend?.table)
+      throw new ReadExpired();
+    return current;
   }
 
   #commitBytes(): number {
@@ -215,9 +263,7 @@ export class StateKeeper {
   /** After the last part, the copy replaces the current file before another commit can begin. */
   async #defragmentPart(backend: Backend, copy: RowCopy, target: StateFile): Promise<void> {
     const { files } = this.options;
-    const { current } = files;
-    if (this.#writer.isClosed || current === undefined || current.table !== backend.table)
-      throw new ReadExpired();
+    const current = this.#fileOf(backend);
     await copy.copyPart(current.table, this.#commitBytes() / 2);
     if (!copy.isComplete) return;
     this.#writer.copies.delete(copy);

@@ -8,7 +8,7 @@ import { TableBuilder } from '../../state/mvcc/disk/builder.js';
 import { Leases } from '../../state/mvcc/leases.js';
 import type { ViewSnapshot } from '../../state/snapshot/writer.js';
 import type { StateFile } from '../../storage/state-files.js';
-import { commitMirrored, type RowCopy } from './copy.js';
+import { commitMirrored, type Mirror } from './copy.js';
 import { addRest, type StateFileOptions } from './incoming.js';
 
 export interface WriterOptions extends StateFileOptions {
@@ -20,7 +20,7 @@ type Evict = () => void;
 
 export class StateWriter {
   /** The copies in progress, which receive every commit. */
-  readonly copies = new Set<RowCopy>();
+  readonly copies = new Set<Mirror>();
   /** Size of what each commit rewrites. */
   restBytes = 0;
   /** Ends a long write with `ReadExpired`. */

@@ -168,6 +168,7 @@ describe('a state in a state file', () => {
         });
         if (position % everySteps === 0) await pair.keeper.commit();
         if (position === 4) await pair.restart();
+        if (position === 6) await pair.copyRows();
         pair.expectSame();
       }
       step({ kind: 'changes', isComplete: true, changes: [] });

@@ -85,6 +85,7 @@ describe('an import of revisions that are longer than a step', () => {
       while (changes.length > 0) {
         const choice = random.below(6);
         if (choice === 0) await pair.restart();
+        if (choice === 1) await pair.copyRows();
         if (choice === 1) await pair.transfer();
         const snapshots = [pair.state.snapshot(), pair.memory.snapshot()];
         const expected = bytesOf(pair.memory.snapshot());

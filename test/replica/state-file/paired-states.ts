@@ -1,7 +1,9 @@
 import { expect } from 'chai';
 import { loadNewestState } from '../../../src/replica/directory/recovery.js';
+import { IncomingRows } from '../../../src/replica/state-file/incoming-rows.js';
 import { IncomingState } from '../../../src/replica/state-file/incoming.js';
 import { StateKeeper } from '../../../src/replica/state-file/keeper.js';
+import { Cancellation } from '../../../src/runtime/cancellation.js';
 import type { Clock } from '../../../src/runtime/clock.js';
 import { silentLogger } from '../../../src/runtime/logger.js';
 import { rowsOf } from '../../../src/runtime/table.js';
@@ -18,7 +20,7 @@ import type { Command, SessionOperation } from '../../../src/state/operation.js'
 import { stateVersions } from '../../../src/state/versions.js';
 import type { Disk } from '../../../src/storage/disk.js';
 import { SnapshotFiles } from '../../../src/storage/snapshots/files.js';
-import { StateFiles } from '../../../src/storage/state-files.js';
+import { StateFiles, type StateFile } from '../../../src/storage/state-files.js';
 import { DrivenState } from '../../state/driven-state.js';
 
 export const instantClock: Clock = {
@@ -43,6 +45,9 @@ export const textOf = (version: Version | undefined) =>
 
 export const bytesOf = (snapshot: { chunks(): Iterable<Uint8Array> }) =>
   Buffer.concat([...snapshot.chunks()]).toString('latin1');
+
+const allRows = (file: StateFile) =>
+  Array.from(rowsOf(file, '\0', '\xff'), ([key, value]) => key + value.toString('latin1'));
 
 const newState = (initialStateVersion: number, tombstonesLimitBytes: number) =>
   new KeyValueStateMachine({
@@ -138,6 +143,31 @@ export class PairedStates {
     for (const chunk of this.state.snapshot().chunks()) await incoming.take(chunk);
     await incoming.finish();
     await incoming.install();
+  }
+
+  /** Replaces the state by a copy of its rows. @param between runs after each part */
+  async copyRows(between: () => Promise<void> = () => Promise.resolve(), queueBytes = Infinity) {
+    await this.keeper.commit();
+    if (this.store.backend.table === undefined) return;
+    const ended = new Cancellation();
+    const incoming = new IncomingRows(this.state, this.keeper.options, 0);
+    try {
+      const rows = await this.keeper.copyToPeer(ended, queueBytes);
+      for (let part = rows.nextPart(); part !== undefined; part = rows.nextPart()) {
+        await incoming.take(part);
+        await between();
+      }
+      const through = await rows.finish();
+      for (let part = rows.nextPart(); part !== undefined; part = rows.nextPart()) await incoming.take(part);
+      expect(await incoming.finish()).to.deep.equal({ through });
+      const original = allRows(this.files.current!);
+      await incoming.install();
+      expect(allRows(this.files.current!)).to.deep.equal(original);
+      for (const [slot, bytes] of this.#log.entries()) if (slot > through) this.state.apply(slot, [bytes]);
+    } finally {
+      ended.abort();
+      await incoming.cancel();
+    }
   }
 
   /** Commits until everything that is compacted is deleted, and the file is converted. */

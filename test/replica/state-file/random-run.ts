@@ -84,6 +84,7 @@ export class RandomRun {
         () => pair.sweep(),
         () => pair.restart(),
         () => pair.transfer(),
+        () => this.#copyRows(),
       ])();
       this.#compareReads();
       pair.expectSame();
@@ -156,6 +157,19 @@ export class RandomRun {
     await this.#pause();
     await this.write();
     await work;
+  }
+
+  /** Commits begin and end between any two parts. */
+  async #copyRows() {
+    const commits: Promise<void>[] = [];
+    await this.pair.copyRows(async () => {
+      if (commits.length < 3 && this.random.below(3) === 0) {
+        await this.write();
+        commits.push(this.pair.keeper.commit());
+      }
+      for (let turns = this.random.below(30); turns > 0; turns -= 1) await Promise.resolve();
+    });
+    await Promise.all(commits);
   }
 
   async #readLater() {

@@ -84,7 +84,14 @@ export interface PullSnapshotRequest {
    * Next slot that the caller would apply. From state version 12 on, a peer that
    * has the log from there on may send it instead of a snapshot.
    */
-  nextSlot?: number | undefined;
+  nextSlot?:
+    | number
+    | undefined;
+  /**
+   * From state version 15 on, a peer whose store is larger than this may send the
+   * rows of its state file instead of a snapshot. Absent if the caller takes no rows.
+   */
+  rowsAboveBytes?: number | undefined;
 }
 
 export interface PullSnapshotResponse {
@@ -101,10 +108,17 @@ export interface PullSnapshotResponse {
    * Set if the chunk is a part of the log: the values of the slots from this one
    * on, each after its length in four little-endian bytes.
    */
-  firstSlot?: number | undefined;
+  firstSlot?:
+    | number
+    | undefined;
+  /**
+   * Set if the chunk has changes to the rows of a state file of about this size.
+   * Only the last such chunk has the final slot, and the transfer cannot be resumed.
+   */
+  fileBytes?: number | undefined;
 }
 
-/** SnapshotChunk is one chunk of a snapshot, at most 256 KiB, or a part of the log. */
+/** SnapshotChunk is one chunk of a snapshot, at most 256 KiB, or a part of the log or of a state file. */
 export interface SnapshotChunk {
   /** Chunk number, from 0. */
   number: number;
@@ -621,7 +635,7 @@ export const JoinResponse: MessageFns<JoinResponse> = {
 };
 
 function createBasePullSnapshotRequest(): PullSnapshotRequest {
-  return { header: undefined, through: undefined, firstChunk: 0, nextSlot: undefined };
+  return { header: undefined, through: undefined, firstChunk: 0, nextSlot: undefined, rowsAboveBytes: undefined };
 }
 
 export const PullSnapshotRequest: MessageFns<PullSnapshotRequest> = {
@@ -637,6 +651,9 @@ export const PullSnapshotRequest: MessageFns<PullSnapshotRequest> = {
     }
     if (message.nextSlot !== undefined) {
       writer.uint32(32).uint64(message.nextSlot);
+    }
+    if (message.rowsAboveBytes !== undefined) {
+      writer.uint32(40).uint64(message.rowsAboveBytes);
     }
     return writer;
   },
@@ -686,6 +703,14 @@ export const PullSnapshotRequest: MessageFns<PullSnapshotRequest> = {
             message.nextSlot = longToNumber(reader.uint64());
             continue;
           }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.rowsAboveBytes = longToNumber(reader.uint64());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -700,7 +725,7 @@ export const PullSnapshotRequest: MessageFns<PullSnapshotRequest> = {
 };
 
 function createBasePullSnapshotResponse(): PullSnapshotResponse {
-  return { header: undefined, through: 0, chunk: undefined, firstSlot: undefined };
+  return { header: undefined, through: 0, chunk: undefined, firstSlot: undefined, fileBytes: undefined };
 }
 
 export const PullSnapshotResponse: MessageFns<PullSnapshotResponse> = {
@@ -716,6 +741,9 @@ export const PullSnapshotResponse: MessageFns<PullSnapshotResponse> = {
     }
     if (message.firstSlot !== undefined) {
       writer.uint32(32).uint64(message.firstSlot);
+    }
+    if (message.fileBytes !== undefined) {
+      writer.uint32(40).uint64(message.fileBytes);
     }
     return writer;
   },
@@ -763,6 +791,14 @@ export const PullSnapshotResponse: MessageFns<PullSnapshotResponse> = {
             }
 
             message.firstSlot = longToNumber(reader.uint64());
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.fileBytes = longToNumber(reader.uint64());
             continue;
           }
         }
