@@ -223,7 +223,8 @@ export class StoreBackend {
    */
   prefetch(key: string, needsValue = true): Promise<void> | undefined {
     const stored = this.#stored;
-    if (stored?.table.isCold !== true || this.#newest.has(key) || stored.index.excludes(key))
+    // Puts of new keys read nothing, so they leave the table cold. The filter is much faster than the search in memory.
+    if (stored?.table.isCold !== true || stored.index.excludes(key) || this.#newest.has(key))
       return undefined;
     // The read that follows reports any failure.
     return stored.prefetch(key, needsValue).catch(() => undefined);
