@@ -146,9 +146,12 @@ export class Hasher implements Hash64 {
     const { imul } = Math;
     let first = this.first | 0;
     let second = this.second | 0;
-    let index = start;
-    for (; index + 4 <= end; index += 4) {
-      const word = view.getInt32(index, isLittleEndian);
+    // The same goes for the types of the arguments.
+    const last = (end - 4) | 0;
+    const isLittle = Number(isLittleEndian) === 1;
+    let index = start | 0;
+    for (; index <= last; index = (index + 4) | 0) {
+      const word = view.getInt32(index, isLittle);
       first = imul(first ^ word, firstFactor);
       second = imul(second ^ word, secondFactor);
       first = (((first << 13) | (first >>> 19)) + firstAddend) | 0;
