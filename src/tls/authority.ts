@@ -16,7 +16,7 @@ import {
   type Issuer,
   type SubjectName,
 } from './certificate.js';
-import { alternativeNames, peerRole } from './peer-role.js';
+import { alternativeNames, peerRole, peerRoleOf } from './peer-role.js';
 import { decodeText } from '../runtime/text.js';
 
 const dayMs = 86_400_000;
@@ -38,7 +38,7 @@ export interface CertificateFile {
   readonly name: string;
   readonly certificate: string;
   readonly key: string;
-  /** Host names and addresses, or the role of a replica. */
+  /** Host names and addresses, and the role of a replica. */
   readonly names: readonly string[];
   readonly expires: Date;
 }
@@ -46,7 +46,7 @@ export interface CertificateFile {
 export interface IssueOptions {
   /** `peer`, `server` and names of clients; `ca` renews the certificate of the authority for the same key. */
   readonly names: readonly string[];
-  /** Host names and addresses of the server. Default: those of the existing certificate, or loopback. */
+  /** Host names and addresses of `server` and `peer`. Default: those of the existing certificates, or loopback. */
   readonly hosts?: readonly string[];
   readonly days: number;
 }
@@ -64,8 +64,8 @@ export async function issueCertificates(
   const { issuer, file } = await openAuthority(directory, names.includes('ca'));
   const issued = file === undefined ? [] : [file];
   for (const name of names.filter((name) => name !== 'ca')) {
-    const existing = await readCertificate(directory, name);
-    const content = { ...contentOf(name, hosts ?? hostsOf(existing)), ...validity(days, issuer) };
+    const named = hosts ?? (await previousHosts(directory, name));
+    const content = { ...contentOf(name, named), ...validity(days, issuer) };
     issued.push(await writePair(directory, name, issueCertificate(content, issuer)));
   }
   return issued;
@@ -147,7 +147,8 @@ function contentOf(
       return {
         commonName: name,
         usages: ['server', 'client'],
-        names: [{ kind: 'uri', value: peerRole(clusterName) }],
+        // `synod serve` checks the role. `synod etcd`, like etcd, checks the host that it has dialled.
+        names: [{ kind: 'uri', value: peerRole(clusterName) }, ...hosts.map(hostName)],
       };
     case 'server':
       return { commonName: name, usages: ['server'], names: hosts.map(hostName) };
@@ -158,9 +159,15 @@ function contentOf(
 
 const hostName = (host: string): SubjectName => ({ kind: isIP(host) === 0 ? 'dns' : 'ip', value: host });
 
-function hostsOf(existing: X509Certificate | undefined): readonly string[] {
-  const hosts = existing && valuesOf(existing);
-  return hosts === undefined || hosts.length === 0 ? loopbackHosts : hosts;
+/** The peer certificates of earlier releases have no hosts, so their renewal takes those of the server. */
+async function previousHosts(directory: string, name: string): Promise<readonly string[]> {
+  for (const source of name === 'peer' ? [name, 'server'] : [name]) {
+    const existing = await readCertificate(directory, source);
+    if (existing === undefined) continue;
+    const hosts = valuesOf(existing).filter((value) => value !== peerRoleOf(existing));
+    if (hosts.length > 0) return hosts;
+  }
+  return loopbackHosts;
 }
 
 /** The alternative names without their kinds. */

@@ -10,7 +10,7 @@ export interface ConnectionTls {
   readonly files: CredentialFiles;
   /** What the server has to prove: the host name that was dialled, or that it is a replica of this cluster. */
   readonly expects: 'host' | 'peer';
-  /** Called when this side refuses a server. */
+  /** Called when this side refuses a server, or the two cannot agree on TLS. */
   readonly onRefused?: (reason: string, host: string) => void;
 }
 
@@ -38,6 +38,7 @@ export async function secureSocket(
       rejectUnauthorized: false,
       checkServerIdentity: () => undefined,
     }),
+    (reason) => onRefused?.(reason, host),
   );
   const problem = certificateProblem(
     secured,
@@ -52,17 +53,22 @@ export async function secureSocket(
   throw new Error(`TLS: ${problem}`);
 }
 
-const handshake = (socket: TLSSocket): Promise<TLSSocket> =>
+const handshake = (socket: TLSSocket, onMismatch: (reason: string) => void): Promise<TLSSocket> =>
   new Promise((resolve, reject) => {
     socket.once('secureConnect', () => resolve(socket));
     // Stays: the next owner of the socket listens later, and an error without a listener ends the process.
-    socket.on('error', (error: Error) => reject(new Error(explain(error), { cause: error })));
+    socket.on('error', (error: Error) => {
+      // Only the errors of OpenSSL have a reason. The others are those of the network.
+      if ('reason' in error) onMismatch(isPlainText(error) ? explain(error) : String(error.reason));
+      reject(new Error(explain(error), { cause: error }));
+    });
     socket.once('close', () =>
       reject(new Error('TLS: the server closed the connection during the handshake')),
     );
   });
 
+const isPlainText = (error: Error): boolean =>
+  'code' in error && error.code === 'ERR_SSL_WRONG_VERSION_NUMBER';
+
 const explain = (error: Error): string =>
-  'code' in error && error.code === 'ERR_SSL_WRONG_VERSION_NUMBER'
-    ? 'the server does not use TLS'
-    : `TLS: ${errorMessage(error)}`;
+  isPlainText(error) ? 'the server does not use TLS' : `TLS: ${errorMessage(error)}`;

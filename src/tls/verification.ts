@@ -82,10 +82,12 @@ function nameProblem(certificate: X509Certificate, expected: Expectation): strin
         ? undefined
         : `has no allowed host name; its names: ${names()}`;
     }
-    case 'host':
-      return checkServerIdentity(expected.host, certificate.toLegacyObject()) === undefined
-        ? undefined
-        : `is not valid for ${expected.host}; its names: ${names()}`;
+    case 'host': {
+      if (checkServerIdentity(expected.host, certificate.toLegacyObject()) === undefined) return undefined;
+      const problem = `is not valid for ${expected.host}; its names: ${names()}`;
+      if (peerRoleOf(certificate) === undefined) return problem;
+      return `${problem}; reissue it for the hosts of all peer URLs, with \`synod certs --for peer --hosts\``;
+    }
     case 'peer':
       if (expected.role !== undefined && peerRoleOf(certificate) === expected.role) return undefined;
       return `is not a peer certificate of this cluster; its names: ${names()}; expected: URI:${expected.role ?? 'none'}`;

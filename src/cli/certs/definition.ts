@@ -37,7 +37,7 @@ export const certsDefinition = (): CommandDefinition => ({
     ).default(defaultNames, defaultNames.join(',')),
     valueOption(
       '--hosts <names>',
-      'host names and IP addresses that clients connect to; defaults to those of the existing certificate, or loopback',
+      'host names and IP addresses that clients and peers connect to; defaults to those of the existing certificates, or loopback',
       parseHosts,
     ),
     valueOption('--days <count>', 'days until the certificates expire', integer(1, 3650)).default(
@@ -51,7 +51,8 @@ Files:
   peer.crt    certificate for connections between replicas, shared by all of them
   server.crt  certificate that replicas present to clients
   NAME.crt    client certificate for the user NAME
-  Each has a private key with mode 0600. Replicas load renewed files within seconds, without a restart.`,
+  Each has a private key with mode 0600. Replicas load renewed files within seconds, without a restart.
+  With synod etcd, add --peer-cert-allowed-cn peer, or the client certificates are accepted as members too.`,
   example: 'synod certs tls --hosts db1.example.com,db2.example.com,db3.example.com',
   load: async () => (await import('./command.js')).certsCommand,
 });

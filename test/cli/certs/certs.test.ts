@@ -56,6 +56,16 @@ describe('synod certs', () => {
     expect(days).to.be.within(364, 365);
   });
 
+  it("names the hosts in the peer certificate, by default its own earlier ones or the server's", async () => {
+    const names = async () => alternativeNames(await certificate('peer'));
+    await issue('--for', 'server', '--hosts', 'db1.example.com');
+    await issue('--for', 'peer');
+    expect(await names()).to.deep.equal(['URI:synod://synod/peer', 'DNS:db1.example.com']);
+    await issue('--for', 'peer', '--hosts', '10.0.0.1');
+    await issue();
+    expect(await names()).to.deep.equal(['URI:synod://synod/peer', 'IP Address:10.0.0.1']);
+  });
+
   it('renews the authority for the same key, so that its certificates stay valid', async () => {
     await issue();
     const before = await certificate('ca');
