@@ -91,6 +91,7 @@ export class OmnipaxosPeer {
   readonly #connections: PeerConnections;
   readonly #journal: Journal<OmnipaxosRecord>;
   readonly #mayPropose: () => boolean;
+  readonly #votingAllowed: Promise<void>;
   readonly #ticker: Ticker;
   readonly #roundLength: RoundLength;
   readonly #pendingVotes: PendingVotes;
@@ -114,6 +115,7 @@ export class OmnipaxosPeer {
     this.electionTimeoutMs = options.electionTimeoutMs;
     this.isRecovered = recovered !== undefined;
     this.#journal = journal;
+    this.#votingAllowed = voteGuard.votingAllowed;
     this.#mayPropose = options.mayPropose ?? (() => true);
     this.#trace = trace;
     this.#onFatalError = options.onFatalError ?? crashProcess;
@@ -171,6 +173,7 @@ export class OmnipaxosPeer {
     this.#connections.start();
     this.#run(() => this.#core.start());
     this.#ticker.start();
+    void this.#votingAllowed.then(() => this.#electIfOnlyVoter());
   }
 
   /** Accepts a stream opened by a peer. */
@@ -397,12 +400,20 @@ export class OmnipaxosPeer {
   /** Counts an election timeout. @param stallMs how late it is */
   #tick(stallMs: number): void {
     this.registry.patience.observeDelay(stallMs);
-    if (this.#roundLength.tick(this.#core.isLeaderGone)) {
-      this.#run(() => this.#core.tick());
-      for (const peer of this.#core.excusedPeers) this.#roundLength.onExcused(peer);
-    }
+    this.#advanceRound(this.#core.isLeaderGone);
     this.#recordDecided();
     this.#onTick.emit();
+  }
+
+  #advanceRound(mayEndEarly: boolean): void {
+    if (!this.#roundLength.tick(mayEndEarly)) return;
+    this.#run(() => this.#core.tick());
+    for (const peer of this.#core.excusedPeers) this.#roundLength.onExcused(peer);
+  }
+
+  /** The only voter has no heartbeats to wait for, so its first round ends at once. The usual rules decide whether it claims a ballot. */
+  #electIfOnlyVoter(): void {
+    if (this.#core.epoch.voters.every((id) => id === this.registry.me)) this.#advanceRound(true);
   }
 
   /** Passes an input to the core, and executes its effects in the order that invariant R2 requires. */

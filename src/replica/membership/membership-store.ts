@@ -47,14 +47,13 @@ export class MembershipStore {
 
   /** Resolves when the peer's incarnation is durable. */
   recordPeer(replica: ReplicaId, incarnation: Incarnation): Promise<void> {
-    // Waits while the disk is full. Only the response to this peer is delayed.
-    return this.#directory.log.appendLazily([pinRecord({ replica, incarnation })]);
+    return this.#persist(pinRecord({ replica, incarnation }));
   }
 
   /** Resolves when the confirmation is durable. Later starts need no majority of the peers to vote. */
   async recordConfirmation(): Promise<void> {
     if (this.#isConfirmed) return;
-    await this.#directory.log.appendLazily([pinRecord(this.#ownRecord)]);
+    await this.#persist(pinRecord(this.#ownRecord));
     this.#isConfirmed = true;
   }
 
@@ -71,6 +70,15 @@ export class MembershipStore {
         return [...this.#peerRecords.all(this.#isConfirmed ? this.#ownRecord : undefined), ...engineRecords];
       },
     };
+  }
+
+  /**
+   * Syncs a record at once, because a new cluster writes nothing else until its members may vote. A full disk would reject such an append,
+   * so the record then waits for space.
+   */
+  #persist(record: LogRecord): Promise<void> {
+    const { log } = this.#directory;
+    return log.hasSpace ? log.append([record]) : log.appendLazily([record]);
   }
 
   get #ownRecord() {

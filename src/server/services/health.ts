@@ -5,6 +5,9 @@ import type { Clock, Timer } from '../../runtime/clock.js';
 import type { Logger } from '../../runtime/logger.js';
 import { keyValueService } from '../../api/kv/methods.js';
 
+/** A lone replica serves after a few syncs. The polls therefore begin at this interval, and slow down as time passes. */
+const firstPollMs = 2;
+
 /**
  * Polls whether a replica serves and reports the first status and every change. It polls four times per Hello interval,
  * so that the loss of the majority is reported soon after the second missed Hello. Returns a function that stops it.
@@ -18,12 +21,18 @@ export function watchHealth(
   let reported: ServingStatus | undefined;
   let timer: Timer | undefined;
   const pollMs = helloIntervalMs / 4;
+  const startMs = clock.now();
+  let hasServed = false;
   const poll = () => {
     const status = serving() ? 'SERVING' : 'NOT_SERVING';
     if (status !== reported) onChange(status);
     reported = status;
-    const dueMs = clock.now() + pollMs;
-    timer = clock.timer(pollMs, () => {
+    hasServed ||= status === 'SERVING';
+    const delayMs = hasServed
+      ? pollMs
+      : Math.min(pollMs, firstPollMs + Math.floor((clock.now() - startMs) / 4));
+    const dueMs = clock.now() + delayMs;
+    timer = clock.timer(delayMs, () => {
       // After a stall, the replica first has to read the messages that have arrived meanwhile.
       if (clock.now() - dueMs > pollMs && !serving()) timer = clock.timer(pollMs, poll);
       else poll();

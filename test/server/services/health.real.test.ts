@@ -71,7 +71,7 @@ describe('health', () => {
     clock.timer(2000, () => (over = true));
     await clock.runUntil(() => over, 3000);
     stop();
-    expect(reported).to.deep.equal(['0 NOT_SERVING', '200 SERVING', '800 NOT_SERVING']);
+    expect(reported).to.deep.equal(['0 NOT_SERVING', '180 SERVING', '780 NOT_SERVING']);
   });
 
   describe('service', () => {
