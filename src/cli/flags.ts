@@ -66,6 +66,12 @@ export const integer =
 
 export const parseId = integer(1);
 
+/** Revisions can have one digit more than `integer` accepts. @throws RangeError */
+export function parseRevision(text: string): number {
+  if (/^\d+$/.test(text) && Number.isSafeInteger(Number(text))) return Number(text);
+  throw new RangeError('Expected a revision, such as 1200');
+}
+
 /** Parses `1=HOST:PORT,2=…`. @throws RangeError */
 export function parsePeers(text: string): MemberOption[] {
   return text.split(',').map((entry) => {

@@ -41,5 +41,15 @@ export const ownBucket = 'synod';
 /** Either can be the higher one, because etcd compacts in the background. */
 export const compactionMarks = ['finishedCompactRev', 'scheduledCompactRev'] as const;
 
+/** The compact revision that etcd reports before its first compaction. */
+export const noCompaction = -1;
+
+/** What `etcdutl hashkv` reports, with its field names. */
+export interface KeysHash {
+  readonly hash: number;
+  readonly hashRevision: number;
+  readonly compactRevision: number;
+}
+
 /** A revision as a key: its number, an underscore, and the position of the change in it. A deletion adds a `t`. */
 export const revisionKeyBytes = 17;

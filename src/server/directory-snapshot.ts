@@ -119,7 +119,7 @@ const nothingToSave = (dataDirectory: string, problems: readonly string[]): Snap
   );
 
 /** No process can change a directory through a read-only mount, so it needs no lock. */
-async function lockUnlessReadOnly(directory: string): Promise<DirectoryLock | undefined> {
+export async function lockUnlessReadOnly(directory: string): Promise<DirectoryLock | undefined> {
   try {
     return await lockDirectory(directory);
   } catch (error) {

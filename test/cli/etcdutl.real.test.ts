@@ -75,10 +75,4 @@ describe('synod etcdutl', () => {
   it('prints the version in the form of etcdutl', async () => {
     expect((await etcdutl('version')).stdout).to.match(/^etcdutl version: (3\.\d+)\.\d+\nAPI version: \1\n/);
   });
-
-  it('points to the online defragmentation', async () => {
-    const { exit, stderr } = await etcdutl('defrag --data-dir DIR/a');
-    expect(exit).to.equal(64);
-    expect(stderr).to.include('etcdctl defrag');
-  });
 });

@@ -1,9 +1,10 @@
 import { expect } from 'chai';
 import { existsSync } from 'node:fs';
-import { readFile, writeFile } from 'node:fs/promises';
+import { copyFile, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { KVService } from '../../gen/etcdserverpb/rpc.js';
 import { put } from '../api/etcd/etcd-client.js';
+import { runCommandLine } from '../cli/fake-terminal.js';
 import { runCommand } from '../processes/command.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
 import { etcdMembers, programOf, runProgram, stopDaemons, type Product } from '../support/etcd-members.js';
@@ -89,6 +90,18 @@ describe('snapshots pass between etcd and Synod', () => {
       start('synod', await save(etcd.address)),
     ]))
       expect(await contentOf(address)).to.deep.equal(expected);
+  });
+
+  it('and have the same hash of their keys in both programs', async () => {
+    for (const [format, revision] of Object.entries({ simple: 0, json: 20, fields: 27, table: 33 })) {
+      const words = ['hashkv', newPath(), `--rev=${revision}`, '-w', format];
+      // etcdutl writes to the file.
+      await copyFile(original.file, words[1]!);
+      const { stdout } = await runCommandLine(['etcdutl', ...words]);
+      const expected = await runProgram([...programOf('etcd', 'etcdutl'), ...words]);
+      // Synod draws its tables in ASCII.
+      expect(stdout).to.equal(expected.replaceAll('─', '-').replaceAll('│', '|').replaceAll(/[┌-┼]/g, '+'));
+    }
   });
 
   it('but a cut or changed file leaves nothing behind', async () => {

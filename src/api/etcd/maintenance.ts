@@ -15,6 +15,7 @@ import {
   type MoveLeaderResponse,
   type StatusResponse,
 } from '../../../gen/etcdserverpb/rpc.js';
+import { noCompaction, type KeysHash } from '../../etcd-data/messages.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { ReplicaStatus } from '../../replica/status.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
@@ -59,8 +60,14 @@ export function databaseSize(view: ReadView, quotaBytes: number): { totalBytes: 
 /** What etcd reports when its quota is disabled. */
 const noQuota = -1n;
 
-/** What etcd reports before its first compaction. */
-const noCompaction = -1n;
+/** The result of `HashKV`, by default for the latest revision. @throws StoreRefused */
+export async function hashKeys(view: ReadView, revision: number): Promise<KeysHash> {
+  const hashRevision = revision > 0 ? revision : view.revision;
+  const compactRevision = view.compactRevision === 0 ? noCompaction : view.compactRevision;
+  const sum = await view.hash(hashRevision);
+  const { first } = new Hasher().hash64(sum).number(hashRevision).finish();
+  return { hash: first >>> 0, hashRevision, compactRevision };
+}
 
 /** Slots count from 0, and 0 means "none" to clients of etcd. */
 const indexOf = (slot: number | undefined): bigint => BigInt((slot ?? -1) + 1);
@@ -150,17 +157,9 @@ export class MaintenanceApi {
   async hashKv({ revision }: HashKVRequest, signal?: CancelSignal): Promise<HashKVResponse> {
     const view = this.backend.view();
     view.signal = signal;
-    const at = revision > 0n ? Number(revision) : view.revision;
-    const { compactRevision } = view;
     const header = this.#headers.current;
-    const sum = await view.hash(at);
-    const { first } = new Hasher().hash64(sum).number(at).finish();
-    return {
-      header,
-      hash: first >>> 0,
-      compactRevision: compactRevision === 0 ? noCompaction : BigInt(compactRevision),
-      hashRevision: BigInt(at),
-    };
+    const { hash, hashRevision, compactRevision } = await hashKeys(view, Number(revision));
+    return { header, hash, compactRevision: BigInt(compactRevision), hashRevision: BigInt(hashRevision) };
   }
 
   async moveLeader({ targetID }: MoveLeaderRequest, signal: CancelSignal): Promise<MoveLeaderResponse> {

@@ -1,5 +1,5 @@
 import { Argument, Option } from 'commander';
-import { integer, valueOption } from '../flags.js';
+import { dataDirOption, integer, parseRevision, valueOption } from '../flags.js';
 import type { CommandDefinition, CommandGroup } from '../parser.js';
 
 export const etcdDefinition = (): CommandDefinition => ({
@@ -55,22 +55,39 @@ const versionDefinition = (): CommandDefinition => ({
   load: async () => (await import('./etcdutl.js')).versionCommand,
 });
 
+const hashkvDefinition = (): CommandDefinition => ({
+  name: 'hashkv',
+  description: "print the hash of the keys of a stopped member, or of a file in etcd's format",
+  arguments: [new Argument('<file>')],
+  options: [valueOption('--rev <revision>', 'revision to hash; 0 is the latest', parseRevision).default(0)],
+  notes: `
+For a data directory, or the path member/snap/db in it, the hash is what \`etcdctl endpoint hashkv\` gets from Synod.
+For a file in etcd's format, it is what etcd computes. The two kinds of hash cannot be compared.`,
+  example: 'synod etcdutl hashkv one.synod --rev 1200',
+  load: async () => (await import('./offline.js')).hashkvCommand,
+});
+
 const defragDefinition = (): CommandDefinition => ({
   name: 'defrag',
-  description: 'rejected: run `etcdctl defrag` while the member serves',
-  options: [new Option('--data-dir <directory>', 'ignored')],
+  description: 'return the unused space of a stopped member to the file system',
+  options: [dataDirOption('data directory of the member; required')],
+  notes: `
+It needs space for a second copy of the data. If it fails or is killed, the member starts as before.`,
   example: 'synod etcdutl defrag --data-dir one.synod',
-  load: async () => (await import('./etcdutl.js')).defragCommand,
+  load: async () => (await import('./offline.js')).defragCommand,
 });
 
 export const etcdutlDefinition = (): CommandGroup => ({
   name: 'etcdutl',
-  description: "restore or inspect a snapshot with the flags of etcd's etcdutl",
+  description: "work on snapshots and stopped members, with the flags of etcd's etcdutl",
   options: [
     new Option('-w, --write-out <format>', 'output format')
       .default('simple')
       .choices(['simple', 'json', 'table', 'fields']),
-    new Option('--timeout <duration>', 'ignored: no command waits for a lock'),
+    new Option(
+      '--timeout <duration>',
+      'how long hashkv and defrag wait for a directory in use; 0 is unlimited',
+    ).default(undefined, '10s'),
   ],
   commands: [
     {
@@ -79,6 +96,7 @@ export const etcdutlDefinition = (): CommandGroup => ({
       commands: [restoreDefinition(), statusDefinition()],
     },
     versionDefinition(),
+    hashkvDefinition(),
     defragDefinition(),
   ],
 });

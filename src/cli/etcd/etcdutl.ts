@@ -9,11 +9,11 @@ import { newMemberDirectory } from '../../server/layout.js';
 import { restoreSnapshot, type RestoreOptions } from '../../server/restore/restore.js';
 import { exitCodes, storageFailure, wrongUsage, type ExitCode } from '../errors.js';
 import { describeSystemError, formatSize } from '../format.js';
-import { joinLines } from '../layout.js';
 import { fileFailure, withProgress, type ShowProgress } from '../snapshot/commands.js';
-import { printResult, type Terminal } from '../terminal.js';
+import type { Terminal } from '../terminal.js';
 import { clusterTokenOf, dataDirectoryOf, initialMembers, ownMember } from './members.js';
 import { Settings } from './settings.js';
+import { writeOut, type Column } from './write-out.js';
 
 interface RestoreFlags {
   readonly bumpRevision: number;
@@ -68,13 +68,6 @@ export function versionCommand(_flags: object, terminal: Terminal): ExitCode {
   return exitCodes.done;
 }
 
-/** A success would make a runbook believe that space was freed. @throws CommandFailure */
-export function defragCommand(): never {
-  throw wrongUsage(
-    'a stopped member cannot be defragmented; start it and run `etcdctl defrag`, during which it serves',
-  );
-}
-
 /** In powers of 1,000, as etcdutl prints it. */
 function decimalSize(bytes: number): string {
   const power = Math.floor(Math.log10(bytes) / 3);
@@ -82,27 +75,13 @@ function decimalSize(bytes: number): string {
   return `${count.toFixed(count < 10 ? 1 : 0)} ${['B', 'kB', 'MB', 'GB', 'TB'][power]}`;
 }
 
-function linesOf(
-  { hash, revision, totalKey, totalSize, version = '' }: DatabaseStatus,
-  format: string,
-): string[] {
-  if (format === 'fields')
-    return Object.entries({
-      Hash: hash,
-      Revision: revision,
-      Keys: totalKey,
-      Size: totalSize,
-      Version: version,
-    }).map(([name, value]) => `"${name}" : ${value}`);
-  const cells = [hash.toString(16), String(revision), String(totalKey), decimalSize(totalSize), version];
-  if (format !== 'table') return [cells.join(', ')];
-  const titles = ['HASH', 'REVISION', 'TOTAL KEYS', 'TOTAL SIZE', 'VERSION'];
-  const widths = titles.map((title, column) => Math.max(title.length, cells[column]?.length ?? 0));
-  const rule = `+${widths.map((width) => '-'.repeat(width + 2)).join('+')}+`;
-  const row = (texts: readonly string[]): string =>
-    `| ${texts.map((text, column) => text.padStart(widths[column] ?? 0)).join(' | ')} |`;
-  return [rule, row(titles), rule, row(cells), rule];
-}
+const columnsOf = ({ hash, revision, totalKey, totalSize, version = '' }: DatabaseStatus): Column[] => [
+  { field: 'Hash', value: hash, cell: hash.toString(16) },
+  { field: 'Revision', value: revision },
+  { field: 'Keys', title: 'Total keys', value: totalKey },
+  { field: 'Size', title: 'Total size', value: totalSize, cell: decimalSize(totalSize) },
+  { field: 'Version', value: version },
+];
 
 async function readStatus(file: ReadableFile, show: ShowProgress): Promise<DatabaseStatus> {
   let verb = 'hashed';
@@ -125,11 +104,10 @@ export async function statusCommand(
   terminal: Terminal,
   command: Command,
 ): Promise<ExitCode> {
-  const { writeOut } = command.optsWithGlobals<{ readonly writeOut: string }>();
   const status = await withProgress({}, terminal, (show) =>
     withFile(path, (file) => readStatus(file, show)),
   ).catch((error: unknown) => {
     throw storageFailure(`${path} is not an intact snapshot in etcd's format: ${describeSystemError(error)}`);
   });
-  return printResult(terminal, { json: writeOut === 'json' }, status, joinLines(linesOf(status, writeOut)));
+  return writeOut(terminal, command, status, columnsOf(status));
 }

@@ -36,19 +36,21 @@ type Decisions = Pick<EngineFactory<never, RecoveredEngine, Engine>, 'storedValu
  * Reads the replicated state from a data directory that no replica uses: the newest valid snapshot, and the decided slots that
  * follow it in the log. Neither votes nor an intact log are needed.
  * @param disk on which removals have no effect
+ * @param givenFiles for a caller that writes to the state file; by default, it is opened on `disk`
  * @throws DirectoryMismatch if the directory is not that of a replica, StorageDamage if its identity is damaged
  */
 export async function salvageState(
   disk: Disk,
   engineOf: (name: string) => Decisions,
   logger: Logger,
+  givenFiles?: StateFiles,
 ): Promise<SalvagedState> {
   const document = await readChecksummedFile(disk, identityFile);
   if (document === undefined) throw notOfReplica();
   const identity = identityFrom(document);
   const state = new KeyValueStateMachine(identity);
   const snapshots = await SnapshotFiles.open(disk);
-  const stateFiles = new StateFiles(disk, await disk.list());
+  const stateFiles = givenFiles ?? new StateFiles(disk, await disk.list());
   const { loadedThrough, damage } = await loadNewestState({
     directory: { snapshots, stateFiles },
     state,
