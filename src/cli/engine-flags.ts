@@ -25,6 +25,8 @@ const votingOnly = new Map([
   ['rebuild', 'it has no data directory to rebuild; omit the flag'],
   ['holdStateVersion', 'it never raises its state version; omit the flag'],
   ['keepHistory', 'it keeps no history; omit the flag'],
+  ['autoCompactionRetention', 'it keeps no history; omit the flag'],
+  ['autoCompactionMode', 'it keeps no history; omit the flag'],
   ['stateMemoryBytes', 'it keeps its state in memory; omit the flag'],
   ['quotaBackendBytes', 'it has no quota; omit the flag'],
   ['maxRequestBytes', 'it does not serve the etcd API; omit the flag'],

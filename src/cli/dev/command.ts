@@ -10,6 +10,7 @@ import { loopbackAddresses } from '../flags.js';
 import type { LogLevel } from '../logger.js';
 import { policyCommand } from '../member/commands.js';
 import { readyLine, replicaLine, viewServiceLine } from '../serve/startup-lines.js';
+import { compactionPolicyOf, type RetentionFlags } from '../serve/retention.js';
 import { whenAborted, type Terminal } from '../terminal.js';
 import { DevCluster, StartInterrupted } from './cluster.js';
 import { certificateDirectory, existingSpares, openDevDirectory, type DevDirectory } from './directory.js';
@@ -18,7 +19,7 @@ import { replicaExitMessage, viewServiceExitMessage } from './messages.js';
 import { serveDevPage } from './page/serve.js';
 import { issueDevCertificates, primaryBackupPlan, votingPlan, type DevPlan, type DevTls } from './plan.js';
 
-export interface DevFlags {
+export interface DevFlags extends RetentionFlags {
   readonly replicas: number;
   readonly spares: number;
   readonly groups: number;
@@ -46,6 +47,8 @@ export async function devCommand(parsed: DevFlags, terminal: Terminal, command: 
   const flags: DevFlags = isQuiet ? { ...parsed, logLevel: 'warn' } : parsed;
   const { engine } = flags;
   checkEngineFlags(engine ?? defaultEngine, given);
+  // A wrong retention is reported once, before a directory is created.
+  compactionPolicyOf(flags);
   const addresses = replicaAddresses(flags);
   return engine === 'primary-backup'
     ? runCluster(primaryBackupPlan({ ...flags, addresses, tls: await tlsOf(flags) }), terminal)

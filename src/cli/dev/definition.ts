@@ -19,6 +19,7 @@ import {
   inMemoryOption,
   pingIntervalOption,
   primaryBackupGroup,
+  retentionOptions,
 } from '../serve/flags.js';
 
 export const devDefinition = (): CommandDefinition => ({
@@ -47,6 +48,7 @@ export const devDefinition = (): CommandDefinition => ({
       'start this replica with a quarantined data directory: keep its votes and fetch the state from peers',
       parseId,
     ).conflicts('inMemory'),
+    ...retentionOptions(),
     logLevelOption('info'),
     ...primaryBackupGroup(pingIntervalOption(), deadPingsOption()),
   ],

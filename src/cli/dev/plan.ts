@@ -14,6 +14,7 @@ import {
   viewServiceAddress,
 } from '../flags.js';
 import type { LogLevel } from '../logger.js';
+import type { RetentionFlags } from '../serve/retention.js';
 import { replicaDirectory, spareDirectory } from './directory.js';
 import { faultToleranceText, nextSteps } from './messages.js';
 
@@ -55,7 +56,7 @@ export interface ViewServicePlan {
   readonly commandLine: readonly string[];
 }
 
-export interface VotingPlanOptions {
+export interface VotingPlanOptions extends RetentionFlags {
   readonly addresses: readonly string[];
   readonly spares?: readonly Omit<SparePlan, 'commandLine'>[];
   readonly clusterId: string;
@@ -134,11 +135,20 @@ function spareFlags(options: VotingPlanOptions, own: string, index: number): str
 }
 
 const processFlags = (
-  { electionTimeout, logLevel, tls }: VotingPlanOptions,
+  {
+    electionTimeout,
+    logLevel,
+    tls,
+    autoCompactionRetention,
+    autoCompactionMode = 'periodic',
+  }: VotingPlanOptions,
   directory: string | undefined,
 ): string[] => [
   ...['--log-level', logLevel, '--election-timeout', `${electionTimeout}ms`],
   ...(directory === undefined ? ['--in-memory'] : ['--data-dir', directory]),
+  ...(autoCompactionRetention === undefined
+    ? []
+    : ['--auto-compaction-retention', autoCompactionRetention, '--auto-compaction-mode', autoCompactionMode]),
   ...(tls?.serveFlags ?? []),
 ];
 

@@ -22,6 +22,7 @@ import type { JoinClusterOptions, StartReplicaOptions } from '../../server/optio
 import { wrongUsage } from '../errors.js';
 import { integer } from '../flags.js';
 import { parseBackupInterval } from '../serve/flags.js';
+import { parseRetention } from '../serve/retention.js';
 import {
   advertisedAddress,
   clusterTokenOf,
@@ -66,11 +67,8 @@ const parseCount =
 function compactionOf(settings: Settings): CompactionPolicy | undefined {
   const isByRevision = settings.parsed('auto-compaction-mode', oneOf('periodic', 'revision')) === 'revision';
   return settings.parsed('auto-compaction-retention', (text) => {
-    const isCount = /^\d+$/.test(text);
-    const retention = isCount ? Number(text) : parseGoDuration(text);
-    if (retention === 0) return undefined;
-    if (!isByRevision) return { retentionMs: isCount ? retention * hourMs : retention };
-    if (isCount) return { revisions: retention };
+    const policy = parseRetention(text, isByRevision);
+    if (policy !== 'not-a-count') return policy;
     // etcd keeps as many revisions as the duration has nanoseconds, which in practice is all of them.
     settings.replaced.set(
       'auto-compaction-retention',

@@ -19,6 +19,7 @@ import { parseEndpoint } from '../flags.js';
 import { startFailure } from './failure.js';
 import type { ReadPath } from './flags.js';
 import { linkSwitch } from './link-switch.js';
+import { compactionPolicyOf, type RetentionFlags } from './retention.js';
 import { runServer, type ServerDefinition } from './run-server.js';
 import {
   checkExposure,
@@ -32,7 +33,7 @@ import { replicaLine, serverLine } from './startup-lines.js';
 import { replicaReadiness } from './systemd.js';
 import { waitForCertificates } from '../../server/tls.js';
 
-export interface ServeFlags extends ServerTlsFlags, PeerTlsFlags {
+export interface ServeFlags extends ServerTlsFlags, PeerTlsFlags, RetentionFlags {
   readonly config?: string;
   /** Required, like `peers`, unless the engine is primary/backup. */
   readonly id?: number;
@@ -108,7 +109,10 @@ export function serverOf(parsed: ServeFlags, given: GivenFlags, terminal: Termin
       engine === 'primary-backup'
         ? primaryBackupServer(flags)
         : replicaServer(
-            join === undefined ? founderConfig(flags, engine) : joinerConfig(flags, join),
+            withRetention(
+              join === undefined ? founderConfig(flags, engine) : joinerConfig(flags, join),
+              flags,
+            ),
             flags,
             terminal,
           );
@@ -161,6 +165,12 @@ const replicaOptions = (flags: ServeFlags) => ({
         },
   watchProgressIntervalMs: flags.watchProgressNotifyInterval,
 });
+
+function withRetention(config: ReplicaConfig, flags: RetentionFlags): ReplicaConfig {
+  const compaction = compactionPolicyOf(flags);
+  // The default limit on the size of the history would drop revisions that are within the retention.
+  return compaction === undefined ? config : { ...config, compaction, keepsHistory: true };
+}
 
 function founderConfig(flags: ServeFlags, engine: EngineName | undefined): ReplicaConfig {
   const id = requireOption(flags.id, '--id <id>');

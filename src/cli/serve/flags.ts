@@ -145,6 +145,16 @@ function parseRequestBytes(text: string): number {
   throw new RangeError(`Expected a size from ${formatSize(lowest)} to ${formatSize(highest)}`);
 }
 
+export const retentionOptions = (): Option[] => [
+  new Option(
+    '--auto-compaction-retention <amount>',
+    'compact older history: a duration such as 30m or 72h, or a count with --auto-compaction-mode revision; 0 is off',
+  ),
+  new Option('--auto-compaction-mode <mode>', 'whether the retention is a duration or a number of revisions')
+    .default('periodic')
+    .choices(['periodic', 'revision']),
+];
+
 const limitOptions = (): Option[] => [
   valueOption(
     '--quota-backend-bytes <size>',
@@ -155,6 +165,7 @@ const limitOptions = (): Option[] => [
     '--keep-history',
     'keep all history until a client compacts it, as etcd does; the default after the first compaction',
   ),
+  ...retentionOptions(),
   valueOption(
     '--state-memory-bytes <size>',
     'size above which the store moves from memory to a file; auto is at most 32 MiB',
