@@ -30,7 +30,10 @@ export interface CommandGroup {
   readonly commands: readonly Definition[];
 }
 
-export type Definition = CommandDefinition | CommandGroup;
+export type Definition = (CommandDefinition | CommandGroup) & {
+  /** The task under which the help of the program lists it. */
+  readonly heading?: string;
+};
 export type SetExitCode = (exitCode: ExitCode) => void;
 
 /** Builds a command line parser. It throws its errors, which `runProgram` prints. */
@@ -42,6 +45,10 @@ export function newProgram(
   const program = new Command('synod')
     .description('an etcd-compatible replicated key/value store: servers, client and test tools')
     .version(version)
+    .commandsGroup('Other commands:')
+    .helpCommand('help [command]', 'print the help of a command')
+    // With their arguments, the names would leave only half of each line for the description.
+    .configureHelp({ subcommandTerm: (command) => command.name() })
     .exitOverride()
     .configureOutput({
       writeOut: (text) => terminal.out(text),
@@ -50,6 +57,7 @@ export function newProgram(
     });
   const add = (parent: Command, definition: Definition): void => {
     const command = parent.command(definition.name).description(definition.description);
+    if (definition.heading !== undefined) command.helpGroup(definition.heading);
     for (const option of definition.options ?? []) command.addOption(option);
     if ('commands' in definition) {
       for (const child of definition.commands) add(command, child);

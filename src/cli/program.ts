@@ -2,6 +2,8 @@ import type { Command } from 'commander';
 import { backupDefinition, historyDefinition, undoDefinition } from './archive/definition.js';
 import { certsDefinition } from './certs/definition.js';
 import { checkDefinition } from './check/definition.js';
+import { compactDefinition } from './compact/definition.js';
+import { completionDefinition } from './completion/definition.js';
 import { configDefinition } from './config/definition.js';
 import { devDefinition } from './dev/definition.js';
 import { exitCodes, type ExitCode } from './errors.js';
@@ -20,38 +22,56 @@ import { statusDefinition } from './status/definition.js';
 import type { Terminal } from './terminal.js';
 import { usageDefinitions } from './usage/definition.js';
 
+/** Lists commands under a heading in the help. */
+const task = (heading: string, definitions: readonly Definition[]): Definition[] =>
+  definitions.map((definition) => ({ ...definition, heading }));
+
 /** The commands that use a running cluster. `synod shell` has the same ones. */
 const clientDefinitions = (): Definition[] => [
-  ...keyDefinitions(),
-  ...rangeDefinitions(),
-  historyDefinition(),
-  undoDefinition(),
-  ...lockDefinitions(),
-  leaseDefinition(),
-  statusDefinition(),
-  ...usageDefinitions(),
-  quotaDefinition(),
-  memberDefinition(),
-  groupDefinition(),
-  shardDefinition(),
+  ...task('Read and write keys:', [...keyDefinitions(), ...rangeDefinitions()]),
+  ...task('Work with the history:', [historyDefinition(), undoDefinition(), compactDefinition()]),
+  ...task('Coordinate programs:', [...lockDefinitions(), leaseDefinition()]),
+  ...task('Inspect and manage a cluster:', [
+    statusDefinition(),
+    ...usageDefinitions(),
+    quotaDefinition(),
+    memberDefinition(),
+    groupDefinition(),
+    shardDefinition(),
+  ]),
 ];
+
+const examples = `
+Examples:
+  $ synod dev                         # run three replicas on this machine
+  $ synod put greeting hello          # write a key, in another terminal
+  $ synod get greeting                # read it
+  $ synod watch config/ --prefix      # follow the changes below a prefix
+  $ synod status                      # show the health of each replica
+  $ synod snapshot save backup.synod  # save a backup
+  $ synod serve --config synod.yaml   # run one replica of a real cluster
+  $ synod etcd --data-dir one.synod   # run one replica with the flags of etcd
+
+Run "synod COMMAND --help" for the flags of a command and an example.`;
 
 /** Builds the command line parser. */
 export function synodProgram(terminal: Terminal, setExitCode: SetExitCode): Command {
   const definitions = [
-    ...[devDefinition(), serveDefinition(), viewdDefinition()],
-    ...[...clientDefinitions(), shellDefinition(clientDefinitions)],
-    ...[
-      checkDefinition(),
-      simDefinition(),
-      snapshotDefinition(),
-      backupDefinition(),
+    ...task('Run a cluster:', [
+      devDefinition(),
+      serveDefinition(),
+      viewdDefinition(),
       certsDefinition(),
       configDefinition(),
-    ],
-    ...[etcdDefinition(), etcdutlDefinition(), migrateDefinition()],
+    ]),
+    ...clientDefinitions(),
+    ...task('Back up and restore:', [snapshotDefinition(), backupDefinition()]),
+    ...task('Replace etcd:', [etcdDefinition(), etcdutlDefinition(), migrateDefinition()]),
+    ...task('Test for correctness:', [checkDefinition(), simDefinition()]),
+    shellDefinition(clientDefinitions),
+    completionDefinition(),
   ];
-  return newProgram(definitions, terminal, setExitCode);
+  return newProgram(definitions, terminal, setExitCode).addHelpText('after', examples);
 }
 
 /** Runs a command line of `synod` and returns its exit code. Never rejects. */

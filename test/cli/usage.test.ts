@@ -17,6 +17,7 @@ const votingOnly: readonly (readonly [readonly string[], RegExp])[] = [
   [['--advertise', 'a:1'], /set it with --address/],
   [['--data-dir', 'x'], /keeps all state in memory; omit the flag/],
   [['--rebuild'], /no data directory to rebuild; omit the flag/],
+  [['--auto-compaction-retention', '1h'], /keeps no history; omit the flag/],
   [['--log-limit-slots', '5'], /keeps no log; omit the flag/],
   [['--log-limit-bytes', '5'], /keeps no log; omit the flag/],
   [['--reads', 'barrier'], /omit the flag/],
@@ -120,6 +121,14 @@ const wrong: readonly (readonly [string, readonly string[], RegExp])[] = [
   ],
   ['a malformed listen address', [...serve, '1=a:1', '--listen', ':1'], /":1" is not an address/],
   ['an empty cluster id', [...serve, '1=a:1', '--cluster-id', ''], /1 to 64 letters/],
+  ['a compaction without a revision', ['compact', 'now'], /Expected a revision from 1, or "current"/],
+  ['a retention in days', [...serveOne, '--auto-compaction-retention', '1d'], /"1d" .* Expected a duration/],
+  [
+    'a duration as a number of revisions',
+    ['dev', '--auto-compaction-mode', 'revision', '--auto-compaction-retention', '1h'],
+    /Expected a number of revisions/,
+  ],
+  ['a defragmentation without a directory', ['etcdutl', 'defrag'], /'--data-dir <directory>' not specified/],
   ['no replicas', ['dev', '--replicas', '0'], /'0' is invalid.*1 to 15/],
   [
     'replicas that need ports above 65535',
@@ -282,6 +291,20 @@ describe('Help and version', () => {
       const { exitCode, stdout, stderr } = await runCommandLine([...pathOf(command), '--help']);
       expect([exitCode, stderr]).to.deep.equal([0, '']);
       expect(stdout).to.match(new RegExp(`\\nExample:\\n  \\$ synod ${pathOf(command).join(' ')}\\b`));
+    }
+  });
+
+  it('group the commands by task, and give valid examples of the main ones', async () => {
+    const { stdout } = await runCommandLine(['--help']);
+    const groups = stdout.split('\n\n').map((block) => block.match(/(?<=^ {2})[a-z]+/gm) ?? []);
+    expect(groups.flat()).to.deep.equal([...program().commands.map((command) => command.name()), 'help']);
+    for (const names of groups) expect(names).to.have.length.at.most(10);
+    const examples = stdout.match(/(?<=\$ synod ).*?(?= +#)/g) ?? [];
+    expect(examples).not.to.be.empty;
+    for (const example of examples) {
+      const parsing = program();
+      for (const each of leafCommands(parsing)) each.action(() => undefined);
+      await parsing.parseAsync(withGoSyntax(example.split(' ')), { from: 'user' });
     }
   });
 

@@ -7,7 +7,7 @@ import { callAnyReplica, refusedByCluster } from '../member/calls.js';
 import { pollMs, refused } from '../shards/calls.js';
 import type { Terminal } from '../terminal.js';
 
-/** Calls a method of `UsageService` or `QuotaService`. @throws CommandFailure */
+/** Calls a method that only the voting engines have. @throws CommandFailure */
 export async function call<Request, Response>(
   method: MethodDefinition<Request, Response>,
   request: NoInfer<Request>,
