@@ -30,24 +30,17 @@ SYNOD_SEED := $(shell echo $$((0x$$(git rev-parse --quiet --verify 'HEAD^{tree}'
 endif
 export SYNOD_EXHAUSTIVE SYNOD_SEED
 
-# These files are too slow for every run. Each run has a fifth of them, as its seed selects, and SYNOD_EXHAUSTIVE=1 has all.
-# The last digits of the seed select variants within the files, so they are not used here.
-SLOW_TESTS = $(addprefix scenarios/,durability/points durability/state-file durability/power) \
-  $(addprefix processes/,greedy-clients large-requests dev-data log-truncation peer-urls members-salvage kubernetes check sim \
-    tls dev-groups dev-data-loss) \
-  api/shards/backup.real api/shards/restore.real replica/impossible-messages.real server/join.real cli/check/command.real cli/sim/worker-pool.real \
-  page/diagrams page/shards interop/etcd-runbooks interop/install differential/migrate processes/members page/replica \
-  differential/snapshots interop/etcd-command linux/deploy/deploy server/layout.real client/restored-cluster.real \
-  processes/primary-backup-dev replica/directory/identity.real server/archive/restore.real page/usage \
-  compatibility/conversion.real processes/backlog interop/clerk/replaced-product interop/packages
-LEFT_OUT := $(if $(SYNOD_EXHAUSTIVE),,%.soak.test.ts \
-  $(shell printf '%%/%s.test.ts\n' $(SLOW_TESTS) | awk -v seed='$(SYNOD_SEED)' '(NR + int(seed / 1000)) % 5'))
+# The eighth of test/slow-files.txt that runs, from 0 to 7, or `all`. The last digits of the seed select variants within the files.
+SLOW ?= $(if $(SYNOD_EXHAUSTIVE),all,$(shell awk -v seed='$(SYNOD_SEED)' 'BEGIN { print int(seed / 1000) % 8 }'))
+$(if $(filter 0 1 2 3 4 5 6 7 all,$(SLOW)),,$(error SLOW must be a number from 0 to 7, or all))
+LEFT_OUT := $(if $(SYNOD_EXHAUSTIVE),,%.soak.test.ts) $(if $(filter all,$(SLOW)),, \
+  $(shell awk '/^[a-z]/ && count++ % 8 != $(SLOW) { print "test/" $$1 ".test.ts" }' test/slow-files.txt))
 
 # The folder or the name of a test file determines its tier; see docs/internals/testing.md.
-tests_in = $(patsubst %.ts,build/%.js,$(filter-out $(LEFT_OUT), \
-  $(sort $(shell find $(addsuffix /,$(addprefix test/,$(1))) -name '*.test.ts'))))
+sources_in = $(sort $(subst /./,/,$(shell find $(1:%=test/%/) -name '*.test.ts')))
+tests_in = $(patsubst %.ts,build/%.js,$(filter-out $(LEFT_OUT),$(call sources_in,$(1))))
 SEPARATE_TESTS = $(call tests_in,apps linux page interop differential compatibility/releases)
-OTHER_TESTS = $(filter-out $(SEPARATE_TESTS),$(subst /./,/,$(call tests_in,.)))
+OTHER_TESTS = $(filter-out $(SEPARATE_TESTS),$(call tests_in,.))
 LAB_TESTS = $(call tests_in,$(addprefix scenarios/,omnipaxos primary-backup kvpaxos paxos view))
 REAL_TESTS = $(filter build/test/scenarios/% build/test/processes/% %.real.test.js %.real.soak.test.js,$(OTHER_TESTS))
 DETERMINISTIC_TESTS = $(filter-out $(REAL_TESTS),$(OTHER_TESTS))
@@ -169,6 +162,10 @@ endif
 test-real: build-tests ## run the other tests with real clocks, sockets, disks and processes
 	@$(call run_tests,$(MOCHA) --jobs $(REAL_JOBS) --node-option no-turbo-inlining, \
 	  $(call slow_first,compatibility scenarios processes,$(filter-out $(LAB_TESTS),$(REAL_TESTS))))
+
+.PHONY: left-out
+left-out: ## list the test files that .ci/run leaves out for this commit
+	@printf '%s\n' $(filter $(LEFT_OUT) test/apps/% test/deploy/% test/compatibility/releases/%,$(call sources_in,.))
 
 # A series of test-all keeps its seed and its results until it has passed, or until the code changes.
 build/test-all/seed: $(TESTS_BUILT)

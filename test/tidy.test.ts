@@ -50,6 +50,11 @@ function brokenLinks(page: string): string[] {
 }
 
 describe('tidy', () => {
+  it('lists only existing test files as slow', () => {
+    const names = readFileSync('test/slow-files.txt', 'utf8').match(/^[a-z].*/gm)!;
+    expect(names.filter((name) => !existsSync(`test/${name}.test.ts`))).to.deep.equal([]);
+  });
+
   it('uses no banned word in code, comments or docs', () => {
     const found = [...pages, ...sources, 'Makefile', '.oxlintrc.json', '.dependency-cruiser.js']
       .filter((path) => !path.endsWith('tidy.test.ts'))
