@@ -33,7 +33,8 @@ describe('the code cache of a bundle', () => {
       await evaluate('cache.writeCodeCache(path)', path);
       const intact = readFileSync(`${path}.cache`);
       expect(await evaluate(outcome, path)).to.equal('[true,1]');
-      expect(await evaluate(outcome, path, '--max-old-space-size=300')).to.equal('[false,1]');
+      // This flag changes the bytecode. Later versions of V8 accept a cache despite flags that do not, such as the size of the heap.
+      expect(await evaluate(outcome, path, '--no-ignition-reo')).to.equal('[false,1]');
       writeFileSync(path, programOf(2));
       expect(await evaluate(outcome, path)).to.equal('[false,2]');
       writeFileSync(path, programOf(1));
