@@ -114,6 +114,7 @@ $(BUILT): $(INSTALLED) $(shell find src/. gen/. proto/.) $(wildcard tsconfig*.js
 	@cp node_modules/uplot/dist/uPlot.esm.js $(PAGE)/uplot.mjs
 	@(cd node_modules && tail -n +1 {preact,uplot,@fontsource*/ibm-plex-*}/LICENSE) > $(PAGE)/LICENSES.txt
 	@cp src/page/browser/*.{css,svg,html} $(PAGE)
+	@sh release/commit.sh > build/commit
 	@chmod +x build/src/cli/{main,viewd,pbd,pbc}.js
 	@mkdir -p build/bin && ln -sf ../src/cli/main.js build/bin/synod
 	@for program in viewd pbd pbc; do ln -sf ../src/cli/$$program.js build/bin/$$program; done

@@ -21,6 +21,7 @@ import { snapshotDefinition } from './snapshot/definition.js';
 import { statusDefinition } from './status/definition.js';
 import type { Terminal } from './terminal.js';
 import { usageDefinitions } from './usage/definition.js';
+import { versionDefinition } from './version/definition.js';
 
 /** Lists commands under a heading in the help. */
 const task = (heading: string, definitions: readonly Definition[]): Definition[] =>
@@ -70,6 +71,7 @@ export function synodProgram(terminal: Terminal, setExitCode: SetExitCode): Comm
     ...task('Test for correctness:', [checkDefinition(), simDefinition()]),
     shellDefinition(clientDefinitions),
     completionDefinition(),
+    versionDefinition(),
   ];
   return newProgram(definitions, terminal, setExitCode).addHelpText('after', examples);
 }

@@ -2,6 +2,7 @@ export type LogFields = Readonly<Record<string, unknown>>;
 
 /** Ids of log events. Programs match on these; message texts may change. */
 export type LogEvent =
+  | 'starting'
   | 'listening'
   | 'join-delayed'
   | 'serving'

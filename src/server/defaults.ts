@@ -9,6 +9,7 @@ export {
   lostAfterMs,
   unknownLeaseTtlSeconds,
 } from '../state/limits.js';
+export { version } from './build-info.js';
 
 /** The engine of new clusters. */
 export const defaultEngine: EngineName = 'omnipaxos';
@@ -20,9 +21,6 @@ export const defaultWatchProgressIntervalMs = defaultWatchSettings.progressInter
 export const defaultPingIntervalMs = 100;
 /** Number of missed pings after which the view service considers a server dead. */
 export const defaultDeadPings = 5;
-
-/** Equal to the version in package.json, which a test checks. */
-export const version = '0.1.0';
 
 /** Share of the calls without a `traceparent` that are traced, if traces are on. */
 export const defaultTraceRatio = 0.01;

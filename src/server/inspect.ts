@@ -8,6 +8,7 @@ import {
 import { formatBallot } from '../replicated-log/ballot.js';
 import type { LeaderStatus } from '../replica/engine.js';
 import type { PeerStatus, ReplicaStatus, ViewStatus, VotersStatus } from '../replica/status.js';
+import { buildInfo } from './build-info.js';
 
 const peerToWire = ({ id, lastHeardMsAgo, ...peer }: PeerStatus): PeerMessage => ({
   ...peer,
@@ -41,7 +42,6 @@ const votersToWire = ({ ids, leaving, isSettled, ...voters }: VotersStatus): Vot
 
 export const statusToWire = (
   status: ReplicaStatus,
-  version: string,
 ): Omit<GetStatusResponse, 'activity' | 'peerServicesOpen' | 'restorable'> => {
   const refused = (cause: Parameters<typeof status.refusals.get>[0]) => status.refusals.get(cause) ?? 0;
   const { log } = status;
@@ -54,7 +54,7 @@ export const statusToWire = (
     historyId: status.historyId,
     parentHistoryId: status.parentHistoryId,
     incarnation: status.incarnation,
-    version,
+    ...buildInfo,
     serving: status.serving,
     slots: { min: log.min, max: log.max, applied: log.applied, floor: log.floor, held: log.held },
     sessions: {

@@ -59,6 +59,8 @@ export function reachableStatus(endpoint: string, message: GetStatusResponse) {
     parentHistoryId: message.parentHistoryId ?? null,
     incarnation: message.incarnation,
     version: message.version,
+    commit: message.commit ?? null,
+    maxStateVersion: message.maxStateVersion ?? null,
     min: slots?.min ?? 0,
     max: slots?.max ?? null,
     applied: slots?.applied ?? null,

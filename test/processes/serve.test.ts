@@ -1,9 +1,10 @@
 import { expect } from 'chai';
-import { readdir } from 'node:fs/promises';
+import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { nodeDisk } from '../../src/nodejs/disk.js';
 import { QuarantineMarker } from '../../src/replica/directory/quarantine.js';
 import { peerAddressOf, peerPortOffset } from '../../src/server/addresses.js';
+import { latestVersion } from '../../src/state/versions.js';
 import { partOf } from '../scenarios/report.js';
 import { freePorts } from '../support/free-ports.js';
 import { runClient } from '../support/run-client.js';
@@ -205,6 +206,23 @@ describe('synod serve', () => {
     expect(logs.find(({ msg }) => msg === 'listening')).to.include({ level: 'info', replica: 1 });
     expect(logs.some(({ level }) => level === 'debug')).to.equal(true);
     expect(stderr).not.to.match(/some-key|some-value/);
+  });
+
+  it('names its build in the first log line, the status and a metric, as synod version does', async () => {
+    const { version } = JSON.parse(await readFile('package.json', 'utf8')) as { version: string };
+    const commit = (await readFile('build/commit', 'utf8')).trim();
+    const build = { version, commit, maxStateVersion: latestVersion.number };
+    expect(JSON.parse((await runCommand(['version', '--json'])).stdout)).to.include(build);
+
+    const { address, flags } = await single();
+    const serve = new RunningCommand(flags, { SYNOD_LOG_LEVEL: 'info' });
+    await serve.printed('stdout', /\n/);
+    const status = await runClient(['status', '--json', '--endpoints', address]);
+    expect((JSON.parse(status.stdout) as { replicas: object[] }).replicas[0]).to.include(build);
+    expect(await (await fetch(`http://${address}/metrics`)).text()).to.include(
+      `synod_build_info{version="${version}",commit="${commit}",max_state_version="${latestVersion.number}"} 1`,
+    );
+    expect(JSON.parse(serve.stderr.split('\n')[0]!)).to.include({ event: 'starting', ...build });
   });
 
   it('exits with code 70 and prints one line after an uncaught error', async () => {

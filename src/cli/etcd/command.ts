@@ -97,8 +97,8 @@ export async function etcdCommand(
   });
   const name = nameOf(settings);
   const logger = pinoLogger(logLevels.find((known) => known === level) ?? 'error', { replica: name });
-  logDifferences(settings, config, logger);
   const start: ServerDefinition['start'] = async (onFailure) => {
+    logDifferences(settings, config, logger);
     await waitForCertificates(config, logger);
     const server = await runReplica({ ...(await afterForce(settings, config, logger)), logger, onFailure });
     const notice = `member ${name} is replica ${server.id}, and stores its state in ${config.dataDirectory}`;

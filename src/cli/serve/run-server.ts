@@ -4,6 +4,7 @@ import { abandonWork } from '../../nodejs/forced-exit.js';
 import { spaceOutCollections } from '../../nodejs/memory.js';
 import type { Logger } from '../../runtime/logger.js';
 import { TableDamage } from '../../runtime/table.js';
+import { buildInfo } from '../../server/build-info.js';
 import { CommandFailure, exitCodes, type ExitCode } from '../errors.js';
 import { whenAborted, type Terminal } from '../terminal.js';
 import { startFailure, stopFailure } from './failure.js';
@@ -46,6 +47,7 @@ const repairCloseLimitMs = 30_000;
 
 /** Runs a server until it fails, a signal arrives or the parent process exits. @throws CommandFailure */
 export async function runServer(server: ServerDefinition, terminal: Terminal): Promise<ExitCode> {
+  server.logger.info('starting', 'starting Synod', { ...buildInfo, nodeVersion: process.versions.node });
   const { parentProcess } = terminal;
   const stopped = whenAborted(
     AbortSignal.any([

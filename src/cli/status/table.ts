@@ -20,6 +20,9 @@ const headings = [
   'CHECKPOINT',
   'STORAGE',
   'LAST CONTACT',
+  'VERSION',
+  'COMMIT',
+  'STATE VERSION',
 ];
 const none = '-';
 
@@ -61,6 +64,9 @@ function rowOf(status: EndpointStatus, statuses: readonly EndpointStatus[]): str
     checkpointText(status),
     storageText(status),
     lastContactText(status),
+    status.version,
+    status.commit ?? none,
+    String(status.stateVersion),
   ];
 }
 

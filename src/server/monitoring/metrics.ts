@@ -4,7 +4,7 @@ import type { Space } from '../../replica/service-backend.js';
 import type { PeerStatus, ReplicaStatus } from '../../replica/status.js';
 import { expiriesOf } from '../../tls/credentials.js';
 import type { Backups } from '../backups.js';
-import { version } from '../defaults.js';
+import { buildInfo } from '../build-info.js';
 import type { ReplicaTls } from '../tls.js';
 import type { CallCounters, MethodCounters } from './call-counters.js';
 import { etcdMetrics, type EtcdMetricSources } from './etcd-metrics.js';
@@ -259,11 +259,14 @@ function certificateMetric({ tls }: MetricSources): Family {
 }
 
 /** The default metrics of prom-client would keep a timer running every 10 ms. */
-function processMetrics({ id, engine, clusterId }: ReplicaStatus): Family[] {
+function processMetrics({ id, engine, clusterId, stateVersion }: ReplicaStatus): Family[] {
+  const { version, commit, maxStateVersion } = buildInfo;
   const { user, system } = process.cpuUsage();
   const heap = getHeapStatistics();
   return [
     gauge('synod_info', 'Always 1.', [[{ replica: id, engine, cluster_id: clusterId, version }, 1]]),
+    gauge('synod_build_info', 'Always 1.', [[{ version, commit, max_state_version: maxStateVersion }, 1]]),
+    gauge('synod_state_version', 'State version that the replica uses.', stateVersion),
     counter('process_cpu_seconds_total', 'Total user and system CPU time.', (user + system) / 1e6),
     gauge('process_resident_memory_bytes', 'Resident memory size.', process.memoryUsage.rss()),
     gauge(

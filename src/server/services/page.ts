@@ -10,7 +10,6 @@ import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { ReplicaStatus } from '../../replica/status.js';
 import type { Server } from '../../rpc/server.js';
 import { peerAddressBeside } from '../addresses.js';
-import { version } from '../defaults.js';
 import type { CallCounters } from '../monitoring/call-counters.js';
 import { statusToWire } from '../inspect.js';
 
@@ -125,7 +124,7 @@ export function statusAndPage(options: PageOptions): {
   const recorder = new Recorder(options);
   const { replica } = options;
   const ownStatus = ({ activityFromSecond: from }: GetStatusRequest): GetStatusResponse => ({
-    ...statusToWire(replica.status(), version),
+    ...statusToWire(replica.status()),
     peerServicesOpen: options.arePeerServicesOpen(),
     restorable: options.restorable(),
     activity: from === undefined ? undefined : recorder.activity(from),

@@ -11,9 +11,9 @@ describe('The status table', () => {
     ]);
     expect(table).to.equal(
       [
-        'ID  ADDRESS         PEER ADDRESS    REACHABLE  SERVING  ENGINE  LEADER  VIEW  MIN  MAX  APPLIED  SESSIONS  DONE            CHECKPOINT  STORAGE  LAST CONTACT',
-        '1   127.0.0.1:7101  127.0.0.1:7201  yes        yes      paxos   -       -     42   43   42       5         1:41 2:41 3:41  -           memory   2:250ms 3:250ms',
-        '2   127.0.0.1:7102  127.0.0.1:7202  no         -        -       -       -     -    -    -        -         -               -           -        -',
+        'ID  ADDRESS         PEER ADDRESS    REACHABLE  SERVING  ENGINE  LEADER  VIEW  MIN  MAX  APPLIED  SESSIONS  DONE            CHECKPOINT  STORAGE  LAST CONTACT     VERSION  COMMIT    STATE VERSION',
+        '1   127.0.0.1:7101  127.0.0.1:7201  yes        yes      paxos   -       -     42   43   42       5         1:41 2:41 3:41  -           memory   2:250ms 3:250ms  0.5.0    0123abcd  1',
+        '2   127.0.0.1:7102  127.0.0.1:7202  no         -        -       -       -     -    -    -        -         -               -           -        -                -        -         -',
         '127.0.0.1:7102: connection refused',
         '',
       ].join('\n'),
@@ -47,7 +47,7 @@ describe('The status table', () => {
     const changes = { engine: 'primary-backup', peers: [], view, trouble: 'some trouble' };
     const table = statusTable([replica(0, changes), replica(2, { ...changes, trouble: '' })]);
     expect(table).to.match(
-      /^- +127\.0\.0\.1:7100 +127\.0\.0\.1:7200 +yes +yes +primary-backup +- +3:uninitialized +42 +43 +42 +5 +- +- +memory +-$/m,
+      /^- +127\.0\.0\.1:7100 +127\.0\.0\.1:7200 +yes +yes +primary-backup +- +3:uninitialized +42 +43 +42 +5 +- +- +memory +- +0\.5\.0 +0123abcd +1$/m,
     );
     expect(table).to.match(/^2 +127\.0\.0\.1:7102 .* 3:uninitialized /m);
     expect(table).to.match(/^server 127\.0\.0\.1:7100: some trouble$/m);
@@ -60,7 +60,7 @@ describe('The status table', () => {
       replica(1, { serving: false, max: null, applied: null, min: 0, peers: [peer(1), unknownPeer] }),
     ]);
     expect(table).to.match(
-      /^1 +127\.0\.0\.1:7101 +127\.0\.0\.1:7201 +yes +no +paxos +- +- +0 +- +- +5 +1:41 2:- +- +memory +2:never$/m,
+      /^1 +127\.0\.0\.1:7101 +127\.0\.0\.1:7201 +yes +no +paxos +- +- +0 +- +- +5 +1:41 2:- +- +memory +2:never +0\.5\.0 +0123abcd +1$/m,
     );
   });
 
@@ -78,8 +78,10 @@ describe('The status table', () => {
       replica(1, { storage }),
       replica(2, { storage: { ...storage, snapshotThrough: null, logBytes: 1536, hasSpace: false } }),
     ]);
-    expect(table).to.match(/^1 .* 1:41 2:41 3:41 +- +1023\+16MiB +2:250ms 3:250ms$/m);
-    expect(table).to.match(/^2 .* 1:41 2:41 3:41 +- +-\+1\.5KiB FULL +1:250ms 3:250ms$/m);
+    expect(table).to.match(/^1 .* 1:41 2:41 3:41 +- +1023\+16MiB +2:250ms 3:250ms +0\.5\.0 +0123abcd +1$/m);
+    expect(table).to.match(
+      /^2 .* 1:41 2:41 3:41 +- +-\+1\.5KiB FULL +1:250ms 3:250ms +0\.5\.0 +0123abcd +1$/m,
+    );
   });
 
   it('shows the last agreed checkpoint with a prefix of its digest', () => {
