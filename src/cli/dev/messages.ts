@@ -1,5 +1,6 @@
 import { majorityOf } from '../../server/members.js';
 import { counted, formatDuration } from '../format.js';
+import { ownCommand } from '../own-command.js';
 import { earlyExitLimit, earlyExitMs, type NextAction, type ProcessExit } from './supervisor.js';
 
 export interface ClusterSummary {
@@ -83,9 +84,9 @@ export const nextSteps = (flag: string, failure: string | undefined, setup?: str
   [
     'try in another terminal:',
     ...(setup === undefined ? [] : [`  ${setup}`]),
-    `  ./synod put greeting hello${flag}`,
-    `  ./synod get greeting${flag}`,
-    `  ./synod status${flag}`,
+    `  ${ownCommand()} put greeting hello${flag}`,
+    `  ${ownCommand()} get greeting${flag}`,
+    `  ${ownCommand()} status${flag}`,
     ...(failure === undefined ? [] : [failure]),
     'press Ctrl-C to stop the cluster',
   ].join('\n');

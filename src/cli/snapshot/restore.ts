@@ -7,6 +7,7 @@ import { replicaAddresses } from '../dev/command.js';
 import { firstNames, listDirectory, replicaDirectory, writeClusterConfig } from '../dev/directory.js';
 import { CommandFailure, directoryRefused, exitCodes, wrongUsage, type ExitCode } from '../errors.js';
 import { formatSize } from '../format.js';
+import { ownCommand } from '../own-command.js';
 import { whenAborted, type Terminal } from '../terminal.js';
 import {
   archivedFields,
@@ -142,7 +143,7 @@ function targetOf({ dataDir, id, peers, replicas, port, at, atRevision }: Restor
       })),
       layout: { replicas, port },
       next: () =>
-        `start the cluster with:\n  ./synod dev --data-dir ${dataDir} --replicas ${replicas} --port ${port}`,
+        `start the cluster with:\n  ${ownCommand()} dev --data-dir ${dataDir} --replicas ${replicas} --port ${port}`,
     };
   }
   if (id === undefined || peers === undefined) {
@@ -155,6 +156,6 @@ function targetOf({ dataDir, id, peers, replicas, port, at, atRevision }: Restor
     layout: undefined,
     next: (clusterId) =>
       `${(at ?? atRevision) === undefined ? 'restore the other replicas from the same file and with the same --bump-revision; ' : ''}start this one with:\n` +
-      `  ./synod serve --id ${id} --peers ${list} --cluster-id ${clusterId} --data-dir ${dataDir}`,
+      `  ${ownCommand()} serve --id ${id} --peers ${list} --cluster-id ${clusterId} --data-dir ${dataDir}`,
   };
 }
