@@ -129,13 +129,19 @@ $(TESTS_BUILT): $(BUILT) $(shell find test/. bench/. -name fixtures -prune -o -t
 package: build ## pack the npm packages synod and synod-client into build/
 	npm pack --silent --pack-destination build . ./build/synod-client
 
-.PHONY: node code-cache
-HOST_ARCH := $(subst x86_64,amd64,$(subst aarch64,arm64,$(shell uname -m)))
+.PHONY: release node code-cache
+
+release: build node build/etcdctl/etcdctl ## write the archive with Node.js and etcdctl to build/release; needs Go, micromamba and readelf
+	node release/archive.js
+
+build/etcdctl/etcdctl: test/interop/etcd/go.mod release/etcdctl.js release/tools.js
+	node release/etcdctl.js
+	@touch $@
 
 node: build/node/bin/node ## put the Node.js of the release into build/node; needs micromamba and readelf
 
-build/node/bin/node: release/node-$(HOST_ARCH).txt release/node.js release/tools.js
-	node release/node.js $(HOST_ARCH) build/node
+build/node/bin/node: release/node-packages.txt release/node.js release/tools.js
+	node release/node.js
 
 # The bytecode of a bundle fits only the version of Node.js that wrote it. This writes it again, with the one in PATH.
 code-cache: build-tests
@@ -247,10 +253,14 @@ build/apps/kubernetes/.built:
 	micromamba create --quiet --yes --prefix $(CURDIR)/$(@D) --channel conda-forge kubernetes-server=1.34.3 kubernetes-client=1.34.3
 	@touch $@
 
+build/envtest/suite: $(wildcard test/apps/release/envtest/*)
+	go build -C test/apps/release/envtest -o $(CURDIR)/$@ .
+	@touch $@
+
 # kubeadm's command line has fixed ports, so Kubernetes gets a network of its own.
-apps: build-tests build/interop/.built build/apps/.built build/apps/kubernetes/.built ## run Kubernetes, Patroni and etcd3gw on Synod and on etcd; needs what interop needs, micromamba and PostgreSQL
-	@$(ISOLATED) $(MOCHA) --jobs 1 $(call tests_in,apps/kubernetes)
-	@$(MOCHA) --jobs 2 $(filter-out $(call tests_in,apps/kubernetes),$(call tests_in,apps))
+apps: build-tests build/interop/.built build/apps/.built build/apps/kubernetes/.built build/envtest/suite release ## run Kubernetes, Patroni and etcd3gw on Synod and on etcd, and test the archive; needs what interop and release need, strace and PostgreSQL
+	@$(ISOLATED) $(MOCHA) --jobs 1 $(call tests_in,apps/kubernetes apps/release)
+	@$(MOCHA) --jobs 2 $(filter-out $(call tests_in,apps/kubernetes apps/release),$(call tests_in,apps))
 
 scenarios: build-tests ## run the lab scenarios again and again; continues an interrupted series
 	$(SCENARIOS) --runs "$(RUNS)" --suite "$(SUITE)" --jobs "$(JOBS)" --disk "$(DISK)" --reads "$(READS)" --engine "$(if $(filter file,$(origin ENGINE)),,$(ENGINE))"

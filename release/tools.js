@@ -2,17 +2,6 @@ import { execFileSync } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 
-/** By Go's name, which is also in the names of etcd's archives. */
-const architectures = {
-  amd64: { conda: 'linux-64', node: 'x64' },
-  arm64: { conda: 'linux-aarch64', node: 'arm64' },
-};
-
-export function architectureOf(name) {
-  if (!Object.hasOwn(architectures, name)) throw new Error(`ARCH must be amd64 or arm64, not ${name}`);
-  return architectures[name];
-}
-
 /** Returns the standard output of a program, and throws if the program fails. */
 export const run = (program, words, options = {}) =>
   execFileSync(program, words, { encoding: 'utf8', stdio: ['ignore', 'pipe', 'inherit'], ...options }).trim();
@@ -23,7 +12,8 @@ export const filesIn = (folder) =>
     .map((entry) => join(entry.parentPath, entry.name))
     .sort();
 
-const isLicense = (path) => /^(licen[cs]e|copying|copyright|notice|patents|runtime\.library)/i.test(basename(path));
+const isLicense = (path) =>
+  /^(licen[cs]e|copying|copyright|notice|patents|runtime\.library)/i.test(basename(path));
 
 /** Also searches subfolders, because packages include the code of others. */
 export const licenseFilesIn = (folder) => (existsSync(folder) ? filesIn(folder).filter(isLicense) : []);

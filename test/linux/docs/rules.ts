@@ -110,6 +110,7 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
     { command: 'kill', replace: { PID: '$(pid_at 7103)' } },
     { command: 'serve --join', ready: listening, after: 'serving 7101 7102 7104' },
   ],
+  'docs/install.md': [{ command: '', notRun: 'it needs the release; test/apps/release follows it' }],
   'docs/gateway.md': [{ command: 'kv/range', prints: /"value":"aGVsbG8="/ }],
   'docs/etcd-api.md': [
     { command: '--prefix gree', prints: /^hello$/m },
