@@ -7,7 +7,8 @@ import { freeMemoryAbove, freeMemoryWhenIdle } from './memory-pressure.js';
 const pressureFactor = 1.4;
 /** The program and its fixed buffers can take this much, however small the heap is. */
 const leastPressureBytes = 192 * 2 ** 20;
-const idlePeriodMs = 15_000;
+/** A collection without requests in progress makes V8 discard their optimized code, so a short pause in the load must not cause one. */
+const idlePeriodMs = 120_000;
 
 /** In a smaller container, the kernel can kill a replica under ordinary writes. */
 export const leastMemoryBytes = 256 * 2 ** 20;
