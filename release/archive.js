@@ -44,7 +44,8 @@ function removeUnusedFiles() {
 
 /** The bytecode in the package fits only the Node.js that has built it. */
 function replaceCodeCache() {
-  const bundle = join(synod, 'build/src/cli/main.bundle.cjs');
+  // The cache records this path, so it is relative.
+  const bundle = 'build/src/cli/main.bundle.cjs';
   const script = 'require("./build/src/nodejs/code-cache.js").writeCodeCache(process.argv[1])';
   run(join(tree, 'lib/node/bin/node'), ['--eval', script, bundle], { cwd: synod, env: {} });
 }
