@@ -10,8 +10,11 @@ for (const engine of ['paxos', 'omnipaxos'] as const) {
         const clerk = cluster.clerk();
         await cluster.run(clerk.put('key', 'value'));
         const isFull = (id: number) => cluster.replica(id).status().storage?.hasSpace === false;
+        // A deposed leader on a full disk cannot promise the next ballot, so its phase is still that of a leader.
+        const proposes = (id: number) =>
+          engine === 'paxos' || cluster.replica(id).engine.leader?.phase === 'leading';
         for (let round = 0; round < 2; round += 1) {
-          const id = cluster.proposers.find((each) => !isFull(each)) ?? 0;
+          const id = cluster.ids.find((each) => proposes(each) && !isFull(each)) ?? 0;
           const { disk } = cluster.machine(id);
           disk.copiesOnWrite = copiesOnWrite;
           disk.capacityBytes = disk.usedBytes;
