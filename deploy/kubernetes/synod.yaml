@@ -93,13 +93,13 @@ spec:
               else
                 cluster="--join synod-1.$peers:7201,synod-2.$peers:7201,synod-3.$peers:7201"
               fi
-              exec synod serve --config /etc/synod/synod.yaml --advertise $POD_NAME.$peers:7101 $cluster
+              exec synod serve --config /etc/synod/synod.yaml --advertise $POD_NAME.$peers:7101 --metrics-listen 0.0.0.0:7301 $cluster
           envFrom:
             - configMapRef: { name: synod-new-cluster, optional: true }
           env:
             - { name: POD_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
             - { name: POD_NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
-            # For the probes, and for commands in `kubectl exec`.
+            # For commands in `kubectl exec`.
             - { name: SYNOD_ENDPOINTS, value: 'localhost:7101' }
             - { name: SYNOD_CA, value: /etc/synod-tls/ca.crt }
             - { name: SYNOD_CERT, value: /etc/synod-tls/client.crt }
@@ -107,18 +107,21 @@ spec:
           ports:
             - { name: client, containerPort: 7101 }
             - { name: peer, containerPort: 7201 }
+            # Serves only probes and metrics, without TLS.
+            - { name: metrics, containerPort: 7301 }
           # A replica listens after it has loaded its data.
           startupProbe:
-            tcpSocket: { port: client }
+            httpGet: { path: /livez, port: metrics }
             periodSeconds: 2
+            timeoutSeconds: 5
             failureThreshold: 300
           readinessProbe:
-            exec: { command: [synod-probe, /health] }
+            httpGet: { path: /health, port: metrics }
             periodSeconds: 5
             timeoutSeconds: 5
           # Depends neither on a majority nor on certificates: a restart would repair neither.
           livenessProbe:
-            exec: { command: [synod-probe, --alive] }
+            httpGet: { path: /livez, port: metrics }
             timeoutSeconds: 5
             failureThreshold: 6
           # A CPU limit would delay heartbeats.

@@ -1,31 +1,30 @@
 import { expect } from 'chai';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { probe } from '../../src/rpc/connect.js';
+import { KVService, RangeRequest } from '../../gen/etcdserverpb/rpc.js';
 import { peerAddressOf } from '../../src/server/addresses.js';
-import { resourcesIn } from '../linux/deploy/manifest.js';
 import { forClient, forLoopback, TestAuthority } from '../support/certificates.js';
 import { freePorts } from '../support/free-ports.js';
 import { hangLimitMs } from '../support/run-settings.js';
 import { until } from '../support/until.js';
+import { callAt } from '../support/users.js';
 import { killCommands, RunningCommand } from './command.js';
 
 describe('the probes of the container', () => {
   const root = new TestAuthority('Root', { pathLength: 1 });
   const trusted = new TestAuthority('Trusted', {}, root);
   const sibling = new TestAuthority('Sibling', {}, root);
-  const { livenessProbe } = resourcesIn('deploy/kubernetes/synod.yaml').find(
-    (resource) => resource.kind === 'StatefulSet',
-  )!.spec.template.spec.containers[0];
+  let metricsPort: number;
   let port: number;
   let serve: RunningCommand;
 
   before(async () => {
-    port = (await freePorts(1))[0]!;
+    [port = 0, metricsPort = 0] = await freePorts(2);
     const { cert, key } = trusted.issue('server', forLoopback).identity;
     serve = new RunningCommand([
       ...['serve', '--id', '1', '--peers', `1=${peerAddressOf(`127.0.0.1:${port}`)}`, '--in-memory'],
       ...['--tls-cert', cert, '--tls-key', key, '--tls-ca', trusted.ca],
+      `--metrics-listen=127.0.0.1:${metricsPort}`,
     ]);
     await serve.printed('stdout', /\n/);
   });
@@ -50,11 +49,20 @@ describe('the probes of the container', () => {
     expect(await isHealthy(sibling.ca)).to.equal(false);
   });
 
+  it('need no TLS at --metrics-listen, which gives no access to keys', async () => {
+    const address = `127.0.0.1:${metricsPort}`;
+    const statusOf = async (path: string, init?: RequestInit) =>
+      (await fetch(`http://${address}${path}`, init)).status;
+    for (const path of ['/livez', '/readyz', '/health', '/metrics'])
+      await eventually(path, async () => (await statusOf(path)) === 200);
+    expect(await statusOf('/')).to.equal(404);
+    expect(await statusOf('/v3/kv/range', { method: 'POST', body: '{"key":"YQ=="}' })).to.be.within(404, 405);
+    const range = callAt(address)(KVService.range, RangeRequest.decode(new Uint8Array()));
+    expect(await range.catch(String)).to.include('UNIMPLEMENTED');
+  });
+
   it('show a replica as alive without certificates, but not while it is stopped or after its exit', async () => {
-    const isAlive = (): Promise<boolean> =>
-      'exec' in livenessProbe
-        ? passes(livenessProbe.exec.command.slice(1), { SYNOD_CA: '/missing/ca.crt' })
-        : probe({ kind: 'tcp', host: '127.0.0.1', port }, hangLimitMs).then(() => true);
+    const isAlive = () => passes(['--alive'], { SYNOD_CA: '/missing/ca.crt' });
     await eventually('it is alive', isAlive);
     serve.kill('SIGSTOP');
     expect(await isAlive()).to.equal(false);

@@ -46,6 +46,7 @@ export interface ServeFlags extends ServerTlsFlags, PeerTlsFlags, RetentionFlags
   readonly pingInterval: number;
   readonly peerListen?: string;
   readonly listen?: string;
+  readonly metricsListen?: string;
   readonly advertise?: string;
   readonly clusterId?: string;
   /** Default: that of the data directory. */
@@ -100,7 +101,7 @@ export function serverOf(parsed: ServeFlags, given: GivenFlags, terminal: Termin
   // The default of the flag must not override OTEL_TRACES_SAMPLER.
   const hasRatio = given.has('traceRatio') || process.env['SYNOD_TRACE_RATIO'] !== undefined;
   const flags = hasRatio ? parsed : { ...parsed, traceRatio: undefined };
-  const { engine, join } = flags;
+  const { engine } = flags;
   checkEngineFlags(engine ?? defaultEngine, given);
   if (given.has('backupInterval') || given.has('backupKeep') || given.has('backupArchive'))
     requireOption(flags.backupDir, '--backup-dir <directory>');
@@ -108,19 +109,24 @@ export function serverOf(parsed: ServeFlags, given: GivenFlags, terminal: Termin
     const server =
       engine === 'primary-backup'
         ? primaryBackupServer(flags)
-        : replicaServer(
-            withRetention(
-              join === undefined ? founderConfig(flags, engine) : joinerConfig(flags, join),
-              flags,
-            ),
-            flags,
-            terminal,
-          );
+        : replicaServer(votingConfig(flags, engine), flags, terminal);
     checkExposure(plainListeners(server.config), flags, terminal);
     return server;
   } catch (error) {
     throw startFailure(error instanceof RangeError ? new OptionsError(error.message) : error);
   }
+}
+
+/** The listener has no TLS, because the probes of a kubelet cannot present a certificate, and must outlast an expired one. */
+function withMetricsListener<Config extends NodeConfig>(
+  config: Config,
+  { metricsListen }: ServeFlags,
+): Config {
+  if (metricsListen === undefined) return config;
+  return {
+    ...config,
+    furtherListeners: [{ use: 'metrics', address: parseAddress(metricsListen), hasTls: false }],
+  };
 }
 
 /** The options that apply with every engine. */
@@ -170,6 +176,11 @@ function withRetention(config: ReplicaConfig, flags: RetentionFlags): ReplicaCon
   const compaction = compactionPolicyOf(flags);
   // The default limit on the size of the history would drop revisions that are within the retention.
   return compaction === undefined ? config : { ...config, compaction, keepsHistory: true };
+}
+
+function votingConfig(flags: ServeFlags, engine: EngineName | undefined): ReplicaConfig {
+  const config = flags.join === undefined ? founderConfig(flags, engine) : joinerConfig(flags, flags.join);
+  return withMetricsListener(withRetention(config, flags), flags);
 }
 
 function founderConfig(flags: ServeFlags, engine: EngineName | undefined): ReplicaConfig {
@@ -269,7 +280,10 @@ function primaryBackupServer(flags: ServeFlags): ConfiguredServer {
       `the server and the view service cannot both use ${address}; set different addresses with --address and --view-service`,
     );
   }
-  const config = primaryBackupConfig({ ...nodeOptions(flags), id, address, viewService, pingIntervalMs });
+  const config = withMetricsListener(
+    primaryBackupConfig({ ...nodeOptions(flags), id, address, viewService, pingIntervalMs }),
+    flags,
+  );
   const name = id === undefined ? `server ${address}` : `replica ${id}`;
   const logger = pinoLogger(logLevel, id === undefined ? { server: address } : { replica: id });
   return {

@@ -264,6 +264,11 @@ export const serveOptions = (): Option[] => [
     'interval between the progress notifications of an idle watch that asked for them',
     defaultWatchProgressIntervalMs,
   ),
+  valueOption(
+    '--metrics-listen <address>',
+    'also serve the health checks and metrics, and nothing else, on this address without TLS',
+    parseListen,
+  ),
   valueOption('--trace-endpoint <url>', 'export traces to this OTLP/HTTP endpoint', parseUrl).env(
     'SYNOD_TRACE_ENDPOINT',
   ),
