@@ -103,7 +103,7 @@ const testPrograms = [
   '\\.test\\.ts$',
   '^bench/[^/]+\\.ts$',
   '^test/interop/node/client\\.js$',
-  '^test/linux/docs/expiring-certificate\\.ts$',
+  '^test/deploy/expiring-certificate\\.ts$',
   '^test/(setup|no-sockets|progress-reporter|scenarios/run|compatibility/(write-fixtures|surface-write))\\.ts$',
   '^test/mutants/(run|subject|substitution-hook)\\.ts$',
   '^test/(fuzz/run|stress/(run|memory-log)|grpc-server/fuzz|nodejs/directory-holder|cli/sim/scripted-worker|processes/(many-calls|collect-garbage)|scenarios/durability/(replica-main|slow-sync))\\.ts$',

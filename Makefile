@@ -39,7 +39,7 @@ LEFT_OUT := $(if $(SYNOD_EXHAUSTIVE),,%.soak.test.ts) $(if $(filter all,$(SLOW))
 # The folder or the name of a test file determines its tier; see docs/internals/testing.md.
 sources_in = $(sort $(subst /./,/,$(shell find $(1:%=test/%/) -name '*.test.ts')))
 tests_in = $(patsubst %.ts,build/%.js,$(filter-out $(LEFT_OUT),$(call sources_in,$(1))))
-SEPARATE_TESTS = $(call tests_in,apps linux page interop differential compatibility/releases)
+SEPARATE_TESTS = $(call tests_in,apps deploy linux page interop differential compatibility/releases)
 OTHER_TESTS = $(filter-out $(SEPARATE_TESTS),$(call tests_in,.))
 LAB_TESTS = $(call tests_in,$(addprefix scenarios/,omnipaxos primary-backup kvpaxos paxos view))
 REAL_TESTS = $(filter build/test/scenarios/% build/test/processes/% %.real.test.js %.real.soak.test.js,$(OTHER_TESTS))
@@ -84,7 +84,7 @@ LONG_SEEDS = $(if $(filter file,$(origin SEEDS)),20000,$(SEEDS))
 FUZZ_FLAGS = $(if $(SEED),--seed "$(SEED)") $(if $(COUNT),--count "$(COUNT)") \
   $(if $(filter file,$(origin ENGINE)),,--engine "$(ENGINE)")
 
-.PHONY: help build build-tests package typecheck run test test-real test-all test-labs-on-disks compat test-linux test-linux-docs test-linux-deploy test-linux-hosts test-page interop apps scenarios sim sim-long mutants fuzz stress bench lint format gen clean
+.PHONY: help build build-tests package typecheck run test test-real test-all test-labs-on-disks compat test-linux test-linux-docs test-linux-hosts test-page interop apps scenarios sim sim-long mutants fuzz stress bench lint format gen clean
 
 help: ## list the targets
 	@sed -nE 's/^([a-z-]+):[^#]*## (.*)/\1\t\2/p' Makefile | expand -t 14
@@ -198,27 +198,19 @@ build/interop/.shared: $(wildcard test/interop/node/*)
 	GOBIN=$(CURDIR)/$(@D) go install $(GRPCURL)
 	@touch $@
 
-# The tests of test-linux have no network, so everything that they install is downloaded first.
-build/linux/.downloaded: package-lock.json test/linux/deploy/requirements.txt | build/interop/.shared
-	@mkdir -p $(@D)/package && cp package.json package-lock.json .npmrc $(@D)/package
-	npm ci --silent --omit=dev --ignore-scripts --prefix $(@D)/package --cache $(CURDIR)/$(@D)/npm-cache
-	python3 -m venv $(@D)/venv
-	$(@D)/venv/bin/$(PIP_INSTALL) test/linux/deploy/requirements.txt
-	@touch $@
-
-test-linux: build-tests build/linux/.downloaded $(if $(SYNOD_EXHAUSTIVE),build/go/.built) ## fill disks, cut networks, run deploy/ and the commands of the docs; see docs/internals/testing.md for what it needs
+test-linux: build-tests build/interop/.shared $(if $(SYNOD_EXHAUSTIVE),build/go/.built) ## fill disks, cut networks, and run the commands of the docs; see docs/internals/testing.md for what it needs
 ifdef TEST
 	$(ISOLATED) $(MOCHA) --jobs 1 $(NAMED_TESTS)
 else
-	@$(MAKE) --no-print-directory --jobs 2 --keep-going --output-sync test-linux-docs test-linux-deploy test-linux-hosts
+	@$(MAKE) --no-print-directory --jobs 2 --keep-going --output-sync test-linux-docs test-linux-hosts
 endif
 
 # Each target has a network of its own. Its files use the same names and addresses, so they take turns.
-test-linux-docs test-linux-deploy: test-linux-%:
-	@$(call run_tests,$(ISOLATED) $(MOCHA) --jobs 1,$(call tests_in,linux/$*))
+test-linux-docs:
+	@$(call run_tests,$(ISOLATED) $(MOCHA) --jobs 1,$(call tests_in,linux/docs))
 
 test-linux-hosts:
-	@$(call run_tests,$(ISOLATED) $(MOCHA) --jobs 1,$(filter-out $(call tests_in,linux/docs linux/deploy),$(call tests_in,linux)))
+	@$(call run_tests,$(ISOLATED) $(MOCHA) --jobs 1,$(filter-out $(call tests_in,linux/docs),$(call tests_in,linux)))
 
 test-page: build-tests ## test the web pages in a browser; needs chromium, or its path in CHROMIUM=
 	@$(call run_tests,$(MOCHA) --jobs 2,$(call tests_in,page))
@@ -261,6 +253,16 @@ build/envtest/suite: $(wildcard test/apps/release/envtest/*)
 apps: build-tests build/interop/.built build/apps/.built build/apps/kubernetes/.built build/envtest/suite release ## run Kubernetes, Patroni and etcd3gw on Synod and on etcd, and test the archive; needs what interop and release need, strace and PostgreSQL
 	@$(ISOLATED) $(MOCHA) --jobs 1 $(call tests_in,apps/kubernetes apps/release)
 	@$(MOCHA) --jobs 2 $(filter-out $(call tests_in,apps/kubernetes apps/release),$(call tests_in,apps))
+
+build/lab/.built: test/deploy/lab/build-roots.sh
+	$< $(@D)
+	@touch $@
+
+# Each file gets a new lab, in which mocha runs on the Node.js of the release.
+.PHONY: deploy-test
+deploy-test: build-tests release build/lab/.built build/go/.built build/apps/kubernetes/.built ## run the release under systemd, podman and kubeadm; needs root, debootstrap, Go and micromamba
+	@failed=0; for file in $(if $(TEST),$(NAMED_TESTS),$(call tests_in,deploy)); do \
+	  test/deploy/lab/run.sh build/node/bin/node $(BIN)/mocha --bail --exit "$$file" || failed=1; done; exit $$failed
 
 scenarios: build-tests ## run the lab scenarios again and again; continues an interrupted series
 	$(SCENARIOS) --runs "$(RUNS)" --suite "$(SUITE)" --jobs "$(JOBS)" --disk "$(DISK)" --reads "$(READS)" --engine "$(if $(filter file,$(origin ENGINE)),,$(ENGINE))"

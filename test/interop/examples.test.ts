@@ -6,7 +6,6 @@ import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { KVServiceService as service } from '../../gen/synod/kv/v1/kv.js';
 import { version } from '../../src/server/defaults.js';
-import { linesIn } from '../linux/docs/pages.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
 import { itWhenExhaustive, variantsOfRun } from '../support/exhaustive.js';
 import { freePorts } from '../support/free-ports.js';
@@ -85,11 +84,9 @@ describe('the instructions for a first client', function () {
     },
   );
 
-  itWhenExhaustive('install the command for a whole machine, as in docs/deployment.md', async () => {
+  itWhenExhaustive('install the command for a whole machine', async () => {
     const prefix = join(directory.path, 'global');
-    const [pack] = linesIn('docs/deployment.md', 'Deployment');
-    const install = linesIn('docs/deployment.md', 'systemd').find((line) => line.startsWith('npm '));
-    await shell(`${pack} && ${install} --prefix ${prefix}`, '.');
+    await shell(`make package && npm install --global ./build/synod-${version}.tgz --prefix ${prefix}`, '.');
     expect(await shell('bin/synod --version', prefix)).to.equal(`${version}\n`);
   });
 

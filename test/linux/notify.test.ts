@@ -30,7 +30,8 @@ describe('a replica with NOTIFY_SOCKET', () => {
   async function listen(socket: string): Promise<Record<string, string>> {
     systemd = new Daemon(['python3', '-c', receiver, socket]);
     await systemd.until('it listens', () => systemd.output.includes('bound'));
-    return { NOTIFY_SOCKET: socket };
+    // As root, another program could send in the name of the replica.
+    return { NOTIFY_SOCKET: socket, PATH: path('no-programs') };
   }
 
   beforeEach(async () => (directory = await temporaryDirectory()));

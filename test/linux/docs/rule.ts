@@ -54,15 +54,19 @@ export const stepsOf = (commands: readonly PageCommand[], rules: readonly Rule[]
 export async function runSteps(steps: readonly Step[]): Promise<void> {
   const sandbox = new Sandbox();
   try {
-    for (const { command, rule } of steps) {
-      const line = shellLine(command, rule);
-      if (rule.before !== undefined) await runLine(sandbox, command, rule.before, {});
-      for (const each of rule.on?.map((machine) => `on ${machine} ${quoted(line)}`) ?? [line])
-        await runLine(sandbox, command, each, rule);
-      if (rule.after !== undefined) await runLine(sandbox, command, rule.after, {});
-    }
+    await runStepsIn(sandbox, steps);
   } finally {
     await sandbox.close();
+  }
+}
+
+export async function runStepsIn(sandbox: Sandbox, steps: readonly Step[]): Promise<void> {
+  for (const { command, rule } of steps) {
+    const line = shellLine(command, rule);
+    if (rule.before !== undefined) await runLine(sandbox, command, rule.before, {});
+    for (const each of rule.on?.map((machine) => `on ${machine} ${quoted(line)}`) ?? [line])
+      await runLine(sandbox, command, each, rule);
+    if (rule.after !== undefined) await runLine(sandbox, command, rule.after, {});
   }
 }
 
@@ -84,7 +88,7 @@ async function runLine(
     if (problem === undefined) return;
     if (performance.now() >= deadlineMs)
       throw new Error(
-        `"${command.section}": ${line}\n${problem}; correct the page, or test/linux/docs/rules.ts\n${outcome.output}`,
+        `"${command.section}": ${line}\n${problem}; correct the page, or its rule in test/linux/docs/rules.ts or test/deploy\n${outcome.output}`,
       );
     await sleep(500);
   }

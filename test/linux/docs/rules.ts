@@ -1,5 +1,4 @@
 import { isExhaustive } from '../../support/run-settings.js';
-import { failures } from './failures.js';
 import type { Rule } from './rule.js';
 import { tutorial } from './tutorial.js';
 
@@ -7,6 +6,7 @@ const ready = /^ready: /m;
 const listening = /^replica \d+ pid /m;
 const all = [1, 2, 3];
 const backups = { '/var/backups/synod': 'backups' };
+const inLab: Rule[] = [{ command: '', notRun: 'make deploy-test follows this page' }];
 const shortCheck = { replace: { '1m': '1s' }, prints: /^linearizable/m };
 const shortSim: Rule = { command: 'make sim', append: 'SEEDS=1 JOBS=1 ENGINE=paxos' };
 const shortBench: Rule = {
@@ -92,20 +92,8 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
     { command: 'make run', ready },
     { command: 'paxos-library.mjs', prints: /^peer 3: slot 0 is decided/m },
   ],
-  'docs/deployment.md': [
-    { command: /^(docker|kubectl)|synod-peers/, notRun: 'test/linux/deploy follows it' },
-    { command: /^(make package|npm install --global)/, notRun: 'make interop runs it, with a registry' },
-    {
-      command: 'useradd',
-      // The namespace has no second user id, so the user of sandbox.sh returns afterwards.
-      before: 'mv /etc/passwd . && touch /etc/passwd /etc/group',
-      after: 'id synod && mv passwd /etc',
-    },
-    { command: 'certs', before: 'machines' },
-    { command: /^install/, on: all },
-    { command: 'config check', before: 'configure', on: [2] },
-    { command: 'systemctl', on: all, after: 'healthy 1 2 3' },
-  ],
+  'docs/deployment.md': inLab,
+  'docs/kubernetes.md': inLab,
   'docs/members.md': [
     { command: 'kill', replace: { PID: '$(pid_at 7103)' } },
     { command: 'serve --join', ready: listening, after: 'serving 7101 7102 7104' },
@@ -119,7 +107,7 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
       before: 'synod serve --id 1 --peers 1=127.0.0.1:2479 & serving 2379',
     },
   ],
-  'docs/troubleshooting.md': failures,
+  'docs/troubleshooting.md': inLab,
   'docs/performance.md': [
     { command: 'ARGS=--help', prints: /^Usage/m },
     { ...shortBench, command: '../earlier', before: 'ln -s "$PWD" ../earlier' },
@@ -145,6 +133,7 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
     { command: /^make (test|interop)/, notRun: 'CI consists of these' },
     { command: 'make stress', notRun: 'a seed takes minutes; CI runs a short one' },
     { command: 'make compat', notRun: 'it builds each release; make test-real runs its short form' },
+    { command: 'make deploy-test', notRun: 'it needs root, and downloads Debian' },
     { command: 'make apps', notRun: 'it downloads the applications' },
     shortSim,
     {
@@ -165,7 +154,6 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
 
 /** Pages that continue in the shell of another page, and use its cluster. */
 export const continuations: Readonly<Record<string, readonly string[]>> = {
-  'docs/deployment.md': ['docs/troubleshooting.md'],
   'README.md': [
     'docs/space-and-traffic.md',
     'docs/quotas.md',

@@ -4,7 +4,7 @@ set -e
 clone=$PWD
 ip link set lo up
 mount --bind "$SANDBOX" "$SANDBOX"
-mkdir -p "$SANDBOX"/{clone/{build,node_modules},etc/{synod,systemd/system},tmp}
+mkdir -p "$SANDBOX"/{clone/{build,node_modules},etc,tmp}
 ln -s "$clone"/{Makefile,bundle*.js,synod,*.json,.npmrc,.mocharc.json,src,gen,test,bench,proto,deploy,release,examples} "$SANDBOX/clone"
 ln -s "$clone"/build/{.built,.tests-built,bin,go,package,src,gen,test,bench,*.binpb} "$SANDBOX/clone/build"
 ln -s "$clone"/node_modules/{*,.bin,.package-lock.json} "$clone"/build/interop/node/node_modules/etcd3 "$SANDBOX/clone/node_modules"
@@ -50,64 +50,22 @@ clean_up() {
 # Clusters on the machines db1.example.com to db3.example.com
 
 # Runs a command on a machine.
-on() { MACHINE=$1 nsenter --net --mount --wd=. --target "$(< "$SANDBOX/machine-$1")" bash -o pipefail -c "${*:2}"; }
+on() { MACHINE=$1 nsenter --net --target "$(< "$SANDBOX/machine-$1")" bash -o pipefail -c "${*:2}"; }
 
-# Gives each machine an address, a folder /etc/synod and a small disk.
+# Gives each machine an address.
 machines() {
   ip link add name switch up type bridge && ip address add 10.0.0.254/24 dev switch || return
   for n in 1 2 3; do
-    unshare --net --mount sh -c "echo \$\$ > '$SANDBOX/machine-$n' && exec sleep infinity" &
+    unshare --net sh -c "echo \$\$ > '$SANDBOX/machine-$n' && exec sleep infinity" &
     echo "10.0.0.$n db$n.example.com" >> /etc/hosts
     eventually "[ -s '$SANDBOX/machine-$n' ]" &&
       ip link add name cable$n up master switch type veth peer name eth0 netns $! &&
-      on $n "ip link set lo up && ip link set eth0 up && ip address add 10.0.0.$n/24 dev eth0 &&
-        mount -t tmpfs tmpfs /etc/synod && mount -t tmpfs -o size=256m tmpfs /var/lib && mkdir /var/lib/synod" || return
+      on $n "ip link set lo up && ip link set eth0 up && ip address add 10.0.0.$n/24 dev eth0" || return
   done
 }
-
-# Stands in for systemd: runs the command of the installed unit.
-systemctl() {
-  local pid=$SANDBOX/service-$MACHINE
-  case "$*" in
-    'start synod' | 'enable --now synod')
-      env --chdir /var/lib/synod $(sed -n 's/^ExecStart=//p' /etc/systemd/system/synod.service) &>> "$SANDBOX/journal-$MACHINE" &
-      echo $! > "$pid" ;;
-    'stop synod') kill "$(< "$pid")"; eventually "! [ -e /proc/$(< "$pid")/exe ]" ;;
-    *) return 1 ;;
-  esac
-}
-journalctl() { [ "$*" = '--unit synod' ] && cat "$SANDBOX/journal-$MACHINE"; }
 
 # Requests a path from the replica on a machine.
 request() { curl -fs --max-time 5 --cacert tls/ca.crt --cert tls/client.crt --key tls/client.key "https://db$1.example.com:7101$2"; }
-healthy() {
-  for n; do
-    eventually request $n /health && continue
-    echo "the replica on machine $n is not healthy"
-    tail -n 25 "$SANDBOX"/journal-*
-    return 1
-  done
-}
-
-# Writes the configuration of each machine, with its id.
-configure() { for n in 1 2 3; do on $n "sed 's/^id: 1/id: $n/' deploy/systemd/synod.yaml > /etc/synod/synod.yaml" || return; done; }
-
-lose_disk() { on "$1" 'systemctl stop synod && rm -r /var/lib/synod/*'; }
-
-# Delays each write and sync of a replica by a second, until it stops.
-slow_disk() {
-  local calls=pwrite64,pwritev,fsync,fdatasync
-  strace -f -e trace=$calls -e inject=$calls:delay_exit=1s -p "$(< "$SANDBOX/service-$1")" &> strace.log &
-  eventually grep -qs attached strace.log
-}
-
-# Fills the disk of a machine, and writes until its replica has used up its reserve.
-fill_disk() {
-  on "$1" 'cat /dev/zero > /var/lib/filler'
-  for round in {1..8}; do
-    for n in {1..16}; do printf "put large/$round/$n %0500000d\n"; done | synod shell --timeout 1m || return
-    synod status --wide | grep FULL && return
-  done
-}
+healthy() { for n; do eventually request $n /health || return; done; }
 
 set +a

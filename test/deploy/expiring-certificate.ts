@@ -1,8 +1,8 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
-import { issueCertificate } from '../../../src/tls/certificate.js';
+import { issueCertificate } from '../../src/tls/certificate.js';
 
-/** Installs a certificate for db1.example.com that ends in a few seconds. A replica would not load one that has ended. */
+/** Writes a certificate for db1.example.com that ends in a few seconds. A replica would not load one that has ended. */
 const { certificate, key } = issueCertificate(
   {
     commonName: 'server',
@@ -16,5 +16,5 @@ const { certificate, key } = issueCertificate(
     key: createPrivateKey(readFileSync('tls/ca.key')),
   },
 );
-writeFileSync('/etc/synod/tls/server.crt', certificate);
-writeFileSync('/etc/synod/tls/server.key', key);
+writeFileSync('server.crt', certificate);
+writeFileSync('server.key', key);

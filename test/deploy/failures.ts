@@ -1,4 +1,4 @@
-import type { Rule } from './rule.js';
+import type { Rule } from '../linux/docs/rule.js';
 
 const all = [1, 2, 3];
 const untilShown = true;
@@ -34,7 +34,7 @@ export const failures: readonly Rule[] = [
     'Expired certificate',
     {
       command: 'get',
-      before: `on 1 node build/test/linux/docs/expiring-certificate.js && eventually '! request 1 /version'`,
+      before: `/opt/synod/lib/node/bin/node /clone/build/test/deploy/expiring-certificate.js && on 1 cp server.crt server.key /etc/synod/tls && eventually '! request 1 /version'`,
       exitCode: 2,
       untilShown,
     },
@@ -43,7 +43,7 @@ export const failures: readonly Rule[] = [
   ),
   ...inSection(
     'Lost disk',
-    { command: 'journalctl', before: 'lose_disk 3 && on 3 systemctl start synod', on: [3], untilShown },
+    { command: 'journalctl', before: 'lose_disk 3 && ! on 3 systemctl start synod', on: [3], untilShown },
     { command: 'member replace', before: 'healthy 1 2 3', after: hasData },
     { command: '', on: [3] },
   ),
