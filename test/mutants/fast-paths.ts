@@ -82,7 +82,7 @@ export const fastPathMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'runtime/hash.js',
-        find: 'view.getInt32(index, isLittleEndian)',
+        find: 'view.getInt32(index, isLittle)',
         replace: 'view.getInt32(index, true)',
       },
     ],
