@@ -73,15 +73,17 @@ export class StateFiles {
   }
 
   /** @throws TableDamage, NoSpaceError, StorageFailure */
-  async open(name: string, create = false, reportsDamage = true): Promise<StateFile> {
+  async open(name: string, create = false, reportsErrors = true): Promise<StateFile> {
     try {
       const table = await this.disk.openTable?.(name, {
         create,
         expectedBytes: this.expectedBytes,
         onDamage: (error) => {
-          if (reportsDamage) this.damaged.emit(name, error);
+          if (reportsErrors) this.damaged.emit(name, error);
         },
-        onFailure: (error) => this.failed.emit(error),
+        onFailure: (error) => {
+          if (reportsErrors) this.failed.emit(error);
+        },
       });
       if (table === undefined) throw new Error('lmdb has no binary that runs on this platform');
       this.#open.set(name, table);
@@ -97,7 +99,7 @@ export class StateFiles {
     return this.open(this.#nextName() + temporarySuffix, true);
   }
 
-  /** As `create`, for the rows of a peer. Damage in them is not this replica's, so it is only thrown until the file is published. */
+  /** As `create`, for the rows of a peer. Damage in them is not this replica's, so reads only throw their errors until the file is published. */
   createUnverified(): Promise<StateFile> {
     return this.open(this.#nextName() + temporarySuffix, true, false);
   }

@@ -52,7 +52,7 @@ export const copiedRowMutants: readonly Mutant[] = [
     rule: 'R12: damage in the rows of a peer ends only the transfer',
     engine,
     detectedBy: 'sim/copied-rows',
-    edits: [{ file: 'storage/state-files.js', find: 'if (reportsDamage)', replace: '' }],
+    edits: [{ file: 'storage/state-files.js', find: 'true, false)', replace: 'true, true)' }],
   },
   {
     name: 'commits-not-sent-to-peer',

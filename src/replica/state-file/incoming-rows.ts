@@ -3,6 +3,7 @@
 import type { Slot } from '../../replicated-log/ids.js';
 import { bufferOf } from '../../runtime/bytes.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
+import { errorMessage } from '../../runtime/errors.js';
 import { checksumBytes, forEachChange, keyLimitBytes, TableBatch } from '../../runtime/table.js';
 import { ReservedSlices } from '../../runtime/time-slices.js';
 import type { KeyValueStateMachine } from '../../state/machine.js';
@@ -50,14 +51,21 @@ export class IncomingRows {
     if (file === undefined) throw new Error('the state file has no rows');
     await this.#beginCommit(file);
     await this.#committed;
+    this.#verified = await this.#verify(file).catch((error: unknown) => {
+      // A table reports a row that cannot be decoded as a failed read, which would stop the replica at each attempt.
+      throw new Error(errorMessage(error), { cause: error });
+    });
+    return { through: this.#verified.builder.header?.through };
+  }
+
+  async #verify(file: StateFile): Promise<ReceivedState> {
     const builder = readState(file.table, (newSink) => this.state.builder(newSink));
     const view = builder.snapshot().view.store.versions;
     // The digest does not cover this limit.
     if (view === undefined || view.limits.chunkBytes !== builder.header?.revisions?.limits.chunkBytes)
       throw new Error('the state file has wrong limits');
     await new ReservedSlices(this.options.clock, this.signal).run(verifyStore(view));
-    this.#verified = { builder, file, stored: view.reader.stored };
-    return { through: builder.header.through };
+    return { builder, file, stored: view.reader.stored };
   }
 
   /** See `IncomingState.install`. */

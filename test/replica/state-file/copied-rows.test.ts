@@ -1,15 +1,15 @@
 import { expect } from 'chai';
-import { IncomingRows } from '../../../src/replica/state-file/incoming-rows.js';
 import { Cancellation } from '../../../src/runtime/cancellation.js';
 import { errorMessage } from '../../../src/runtime/errors.js';
 import { seededRandom } from '../../../src/runtime/random.js';
-import { rowsOf, TableBatch, type Row } from '../../../src/runtime/table.js';
+import type { Row, TableBatch } from '../../../src/runtime/table.js';
 import { atOnce } from '../../../src/runtime/time-slices.js';
 import { SimulatedDisk } from '../../../src/sim/disk/disk.js';
 import { addressOf } from '../../../src/state/mvcc/disk/layout.js';
 import { putting, transaction } from '../../state/driven-state.js';
 import { isExhaustive, seed } from '../../support/run-settings.js';
 import { everything, PairedStates, textOf } from './paired-states.js';
+import { receive, rowsIn } from './received-rows.js';
 
 const longKey = 'z'.repeat(1910);
 const deletedKeys = Array.from({ length: 12 }, (_, at) => `d${10 + at}`);
@@ -38,23 +38,7 @@ async function filled(stateVersion?: number) {
   return Object.assign(pair, { disk });
 }
 
-const rowsIn = (pair: PairedStates) => [...rowsOf(pair.files.current!, '\0', '\xff')];
 const outcomeOf = (work: Promise<unknown>) => work.then(() => 'installed', errorMessage);
-
-/** Sends the rows of the file and then further changes. All of them get valid checksums, as after a fault in the sender's memory. */
-async function receive(pair: PairedStates, damage: (batch: TableBatch) => void) {
-  const batch = new TableBatch();
-  for (const [key, value] of rowsIn(pair)) batch.put(key, value);
-  damage(batch);
-  const incoming = new IncomingRows(pair.state, pair.keeper.options, 0);
-  try {
-    await incoming.take(Buffer.concat(batch.parts()));
-    await incoming.finish();
-    await incoming.install();
-  } finally {
-    await incoming.cancel();
-  }
-}
 
 function flipped(bytes: Buffer, offset: number, bit = 0) {
   const copy = Buffer.from(bytes);
