@@ -49,6 +49,17 @@ describe('synod etcdutl', () => {
     expect(stderr).to.match(/^[\w: ]*restored 0 keys[^\r\n]*\n$/);
   });
 
+  for (const verb of ['restore', 'status'])
+    it(`ends snapshot ${verb} at Ctrl-C, and leaves no member`, async () => {
+      const file = join(directory.path, 'file');
+      const flags = verb === 'restore' ? ['--data-dir', `${file}.interrupted`] : [];
+      const terminal = new FakeTerminal();
+      terminal.progress = () => terminal.interrupt();
+      const result = await runCommandLine(['etcdutl', 'snapshot', verb, file, ...flags], terminal);
+      expect(result.exitCode).to.equal(130);
+      expect(await readdir(directory.path, { recursive: true })).not.to.include('file.interrupted/member');
+    });
+
   for (const [place, offset] of Object.entries({
     'an unused byte': 4000,
     'the header of a page': 3 * 4096,

@@ -19,6 +19,14 @@ interface RestoreFlags {
   readonly bumpRevision: number;
 }
 
+/** Scripts for etcdutl take 0 for a restored or intact snapshot, so this is the code that a shell reports after Ctrl-C. */
+const interruptedExitCode = 130;
+
+function reportInterruption(terminal: Terminal): ExitCode {
+  terminal.note('interrupted');
+  return interruptedExitCode;
+}
+
 /** @throws CommandFailure */
 export async function restoreCommand(
   path: string,
@@ -50,15 +58,21 @@ export async function restoreCommand(
     clusterToken: clusterTokenOf(settings),
     hashCheck: settings.isOn('skip-hash-check') ? 'skipped' : 'required',
   };
-  const { keys, revision } = await withProgress({}, terminal, (show) =>
+  const restored = await withProgress({}, terminal, (show) =>
     restoreSnapshot({
       ...options,
-      onProgress: (bytes, phase) => show(`${phase === 'reading' ? 'read' : 'wrote'} ${formatSize(bytes)}`),
+      onProgress: (bytes, phase) => {
+        // Until the directory is written, a failed restore leaves nothing behind.
+        if (phase === 'reading') terminal.interrupted.throwIfAborted();
+        show(`${phase === 'reading' ? 'read' : 'wrote'} ${formatSize(bytes)}`);
+      },
     }),
   ).catch((error: unknown) => {
+    if (terminal.interrupted.aborted) return undefined;
     throw fileFailure(error, path);
   });
-  terminal.note(`restored ${keys} keys at revision ${revision} to ${dataDirectory}`);
+  if (restored === undefined) return reportInterruption(terminal);
+  terminal.note(`restored ${restored.keys} keys at revision ${restored.revision} to ${dataDirectory}`);
   return exitCodes.done;
 }
 
@@ -83,10 +97,15 @@ const columnsOf = ({ hash, revision, totalKey, totalSize, version = '' }: Databa
   { field: 'Version', value: version },
 ];
 
-async function readStatus(file: ReadableFile, show: ShowProgress): Promise<DatabaseStatus> {
+async function readStatus(
+  file: ReadableFile,
+  show: ShowProgress,
+  signal: AbortSignal,
+): Promise<DatabaseStatus> {
   let verb = 'hashed';
   let bytes = 0;
   const read: ReadableFile['read'] = (offset, length) => {
+    signal.throwIfAborted();
     bytes = Math.min(bytes + length, file.bytes);
     show(`${verb} ${formatSize(bytes)} of ${formatSize(file.bytes)}`);
     return file.read(offset, length);
@@ -105,9 +124,11 @@ export async function statusCommand(
   command: Command,
 ): Promise<ExitCode> {
   const status = await withProgress({}, terminal, (show) =>
-    withFile(path, (file) => readStatus(file, show)),
+    withFile(path, (file) => readStatus(file, show, terminal.interrupted)),
   ).catch((error: unknown) => {
+    if (terminal.interrupted.aborted) return undefined;
     throw storageFailure(`${path} is not an intact snapshot in etcd's format: ${describeSystemError(error)}`);
   });
+  if (status === undefined) return reportInterruption(terminal);
   return writeOut(terminal, command, status, columnsOf(status));
 }
