@@ -1,9 +1,9 @@
 /** The entries of etcd's bucket `key`: a revision, and the version of a key that it has written. */
 
-import { tagsOf, Writer } from '../runtime/protobuf.js';
+import { Writer } from '../runtime/protobuf.js';
 import { isTombstone, valueBytesOf, type Version } from '../state/mvcc/version.js';
 import type { LazyValue, NewEntry } from './bolt-writer.js';
-import { revisionKeyBytes } from './messages.js';
+import { keyValueTags as tags, revisionKeyBytes } from './messages.js';
 
 const separator = '_'.charCodeAt(0);
 const deletionMark = 't'.charCodeAt(0);
@@ -21,15 +21,6 @@ export function revisionKey(revision: number, index = 0, isDeletion = false): Bu
   if (isDeletion) key[revisionKeyBytes] = deletionMark;
   return key;
 }
-
-const tags = tagsOf('mvccpb.KeyValue', {
-  key: 1,
-  createRevision: 2,
-  modRevision: 3,
-  version: 4,
-  value: 5,
-  lease: 6,
-});
 
 /** Of a deletion, etcd stores only the key. */
 function writeVersion(writer: Writer, version: Version): void {

@@ -1,8 +1,18 @@
 import { Permission_Type as Type, type Permission as EtcdPermission } from '../../gen/authpb/auth.js';
 import type { KeyValue } from '../../gen/mvccpb/kv.js';
 import { fromBinaryString, toBinaryString } from '../runtime/bytes.js';
+import { tagsOf } from '../runtime/protobuf.js';
 import type { Permission } from '../state/auth/auth.js';
 import type { ImportedChange } from '../state/mvcc/import.js';
+
+export const keyValueTags = tagsOf('mvccpb.KeyValue', {
+  key: 1,
+  createRevision: 2,
+  modRevision: 3,
+  version: 4,
+  value: 5,
+  lease: 6,
+});
 
 export const permissionFromEtcd = ({
   permType,

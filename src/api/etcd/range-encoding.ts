@@ -1,3 +1,4 @@
+import { keyValueTags as tags } from '../../etcd-data/messages.js';
 import type { RunningRead } from '../../state/mvcc/disk/backend.js';
 import { revisionOf, valueBytesOf, type Version } from '../../state/mvcc/version.js';
 import { TooManyKeys, type RequestMemory } from '../../state/request-memory.js';
@@ -8,14 +9,6 @@ import type { TimeSlices } from '../../runtime/time-slices.js';
 export const rangeTags = tagsOf('etcdserverpb.RangeResponse', { header: 1, kvs: 2, more: 3, count: 4 });
 export const putTags = tagsOf('etcdserverpb.PutResponse', { header: 1, prevKv: 2 });
 const streamTags = tagsOf('etcdserverpb.RangeStreamResponse', { rangeResponse: 1 });
-const tags = tagsOf('mvccpb.KeyValue', {
-  key: 1,
-  createRevision: 2,
-  modRevision: 3,
-  version: 4,
-  value: 5,
-  lease: 6,
-});
 
 /** A part ends with the key that reaches this length. */
 const partBytes = 64 * 1024;
