@@ -1,4 +1,4 @@
-import { closeSync, mkdirSync, mkdtempSync, openSync, rmSync, statSync, truncateSync } from 'node:fs';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
@@ -9,27 +9,7 @@ import { current } from '../compatibility/software.js';
 import { stoppedFile } from '../compatibility/stopped-file.js';
 import { laggingCluster } from '../processes/lagging-cluster.js';
 import { variantsOfRun } from '../support/exhaustive.js';
-import { fill } from './fill.js';
-import { run } from './run.js';
-
-/** Only one replica has a small disk, so the others go on accepting writes. */
-function smallDisk(path: string) {
-  mkdirSync(path);
-  run('mount', '-t', 'tmpfs', '-o', 'size=200m', 'tmpfs', path);
-  const filler = join(path, 'filler');
-  let file = -1;
-  return {
-    fill(freeBytes: number) {
-      fill(filler);
-      truncateSync(filler, statSync(filler).size - freeBytes);
-      // A deleted file keeps its space while it is open, and the replica finds no foreign file.
-      file = openSync(filler, 'r');
-      rmSync(filler);
-    },
-    free: () => closeSync(file),
-    unmount: () => run('umount', '--lazy', path),
-  };
-}
+import { smallDisk } from './small-disk.js';
 
 /** Runs in its own mount namespace: `make test-linux`. */
 describe('a replica whose disk fills', () => {

@@ -1,4 +1,4 @@
-import { closeSync, openSync, readdirSync, readFileSync, writeSync } from 'node:fs';
+import { closeSync, openSync, readFileSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { put } from '../api/etcd/etcd-client.js';
@@ -12,19 +12,6 @@ describe('a replica that copies the state file of a peer', () => {
     await cluster.dropBacklogs();
   });
   afterEach(() => cluster.close());
-
-  function stateFileOf(id: number, pattern: RegExp) {
-    return readdirSync(join(cluster.path, String(id))).find((name) => pattern.test(name));
-  }
-
-  /** Returns the name of the copy. */
-  async function beginCopy() {
-    await cluster.launch(3);
-    await cluster.untilLogged(3, 'snapshot-fetched');
-    const name = () => stateFileOf(3, /^state-\d+\.[a-z]+$/) ?? 'none';
-    await cluster.untilAll('the copy grows', (id) => cluster.bytesOf(id, name()) > 3e6, [3]);
-    return name();
-  }
 
   /** Flips a bit in the value of a key. */
   function damage(id: number, name: string, keyNumber: number) {
@@ -45,7 +32,7 @@ describe('a replica that copies the state file of a peer', () => {
   }
 
   it('begins again after it is killed, and finishes under constant writes', async () => {
-    await beginCopy();
+    await cluster.beginCopy();
     await cluster.kill([3]);
     expect(cluster.logOf(3)).to.not.include('snapshot-installed');
     await cluster.launch(3);
@@ -56,21 +43,38 @@ describe('a replica that copies the state file of a peer', () => {
   });
 
   it('fetches a snapshot if the sender is killed', async () => {
-    await beginCopy();
+    await cluster.beginCopy();
     await cluster.kill([1, 2]);
     await cluster.start([1, 2]);
     await expectSnapshot();
   });
 
+  it('fetches a snapshot if the sender is stopped', async () => {
+    await cluster.beginCopy();
+    for (const id of [1, 2]) process.kill(cluster.pidOf(id), 'SIGSTOP');
+    await cluster.untilLogged(3, 'snapshot-transfer-failed');
+    for (const id of [1, 2]) process.kill(cluster.pidOf(id), 'SIGCONT');
+    await expectSnapshot();
+  });
+
+  it('delays no write while it is stopped', async () => {
+    await cluster.beginCopy();
+    process.kill(cluster.pidOf(3), 'SIGSTOP');
+    await cluster.write(100);
+    process.kill(cluster.pidOf(3), 'SIGCONT');
+    await cluster.untilLogged(3, 'snapshot-installed');
+    await cluster.expectEveryWrite();
+  });
+
   it('fetches a snapshot if a bit flips in the copy', async () => {
-    damage(3, await beginCopy(), 1);
+    damage(3, await cluster.beginCopy(), 1);
     await cluster.untilLogged(3, 'wrong checksum');
     await expectSnapshot();
   });
 
   it('fetches a snapshot from another peer if a bit flips in the file of the sender', async () => {
     await cluster.kill([1]);
-    damage(2, stateFileOf(2, /^state-\d+$/)!, 151);
+    damage(2, cluster.stateFileOf(2, /^state-\d+$/)!, 151);
     await cluster.launch(3);
     await cluster.untilLogged(2, 'wrong checksum');
     await cluster.launch(1);

@@ -34,8 +34,27 @@ export async function laggingCluster() {
       await cluster.client(1).put(put(`key/${1000 + count}`, valueOf(count)));
   }
 
+  function stateFileOf(id: number, pattern: RegExp) {
+    return readdirSync(join(cluster.path, String(id))).find((name) => pattern.test(name));
+  }
+
+  /** Starts the third replica, and returns the name of its copy of a state file. */
+  async function beginCopy() {
+    await cluster.launch(3);
+    await untilLogged(3, 'snapshot-fetched');
+    const name = () => stateFileOf(3, /^state-\d+\.[a-z]+$/) ?? 'none';
+    await untilAll('the copy grows', (id) => bytesOf(id, name()) > 3e6, [3]);
+    return name();
+  }
+
   return {
-    ...{ ...cluster, untilAll, untilLogged, bytesOf, write },
+    ...cluster,
+    untilAll,
+    untilLogged,
+    bytesOf,
+    write,
+    stateFileOf,
+    beginCopy,
     /** Starts all replicas, kills the third, and writes 28 MB. */
     async leaveBehind() {
       await cluster.start();

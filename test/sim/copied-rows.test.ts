@@ -2,6 +2,7 @@ import { crc32 } from 'node:zlib';
 import { expect } from 'chai';
 import type { EngineName } from '../../src/replica/engine.js';
 import type { TransferChunk } from '../../src/replica/snapshots/transfer.js';
+import { NoSpaceError } from '../../src/storage/disk.js';
 import { variantsOfRun } from '../support/exhaustive.js';
 import { seed } from '../support/run-settings.js';
 import { largeCluster } from './large-cluster.js';
@@ -89,6 +90,18 @@ for (const engine of variantsOfRun(['omnipaxos', 'paxos'] as const)) {
       const { disk } = cluster.machine(3);
       const { capacityBytes } = disk;
       disk.capacityBytes = 0;
+      await cluster.until(() => cluster.count('snapshot-transfer-failed') > 0);
+      disk.capacityBytes = capacityBytes;
+      await cluster.expectCopies(0);
+    });
+
+    it('gives way to a snapshot if the disk of its sender fills', async () => {
+      const cluster = await duringCopy(engine);
+      const { disk } = cluster.machine(cluster.sender);
+      const { capacityBytes } = disk;
+      disk.capacityBytes = 0;
+      const committed = cluster.replica(cluster.sender).stateFile!.commit();
+      expect(await cluster.run(committed.catch((error: unknown) => error))).to.be.instanceOf(NoSpaceError);
       await cluster.until(() => cluster.count('snapshot-transfer-failed') > 0);
       disk.capacityBytes = capacityBytes;
       await cluster.expectCopies(0);
