@@ -22,7 +22,7 @@ function staticImportsOf(file: string): string[] {
 
 /** Code of servers and simulations, except for constants. */
 const serverCode = /^(?:server|replica|engines|storage|sim)\//;
-const constants = ['server/defaults.js', 'sim/defaults.js'];
+const constants = ['server/build-info.js', 'server/defaults.js', 'sim/defaults.js'];
 const serverFiles = (files: readonly string[]): string[] =>
   files.filter((file) => serverCode.test(file) && !constants.includes(file));
 

@@ -115,12 +115,20 @@ export async function writeSurface(surface: Surface, folder: string): Promise<vo
   );
 }
 
+/** The first releases declared the export `version` with its value as its type. Later ones keep the export, but cannot keep the value. */
+const withAnyVersion = ([name, shape]: [string, Shape]): [string, Shape] => [
+  name,
+  shape['version'] === '"0.1.0"' ? { ...shape, version: 'string' } : shape,
+];
+
 export async function readSurface(folder: string): Promise<Surface> {
   const read = async (file: string) => (await readFile(join(folder, file), 'utf8')).trimEnd().split('\n');
   return {
     flags: await read('flags.txt'),
     exports: await read('exports.txt'),
     protos: await read('protos.txt'),
-    declarations: new Map((await read(declarationsFile)).map((line) => JSON.parse(line) as [string, Shape])),
+    declarations: new Map(
+      (await read(declarationsFile)).map((line) => withAnyVersion(JSON.parse(line) as [string, Shape])),
+    ),
   };
 }
