@@ -10,6 +10,10 @@ import { tree } from './tree.js';
 
 const guide = (heading: string): string[] => linesIn('docs/install.md', heading);
 
+/** Starts a member in the background, and waits until it serves. Fails if it exits. */
+const serving = (command: string): string =>
+  `${command} &> started & until grep -qs '"event":"serving"' started; do kill -0 $!; sleep 0.1; done`;
+
 describe('the archive of a release', () => {
   let directory: TemporaryDirectory;
   beforeEach(async () => {
@@ -25,7 +29,7 @@ describe('the archive of a release', () => {
       'ln -s /bin/false /usr/local/bin/node',
       ...lines,
     ].join('\n');
-    const words = ['-rmnp', '--kill-child', '--mount-proc', 'bash', '-ec', script];
+    const words = ['-rmnp', '--kill-child', '--mount-proc', 'bash', '--norc', '-ec', script];
     const { status, stdout, stderr } = spawnSync('unshare', words, {
       cwd: directory.path,
       env: {
@@ -48,7 +52,7 @@ describe('the archive of a release', () => {
       `cp "$tree.tar.gz" '${dirname(tree)}/SHA256SUMS' .`,
       ...guide('Install the archive'),
       ...guide("Add etcd's commands"),
-      `${start} > started &`,
+      serving(start!),
       ...calls,
       // The process that was started is the replica itself, and SIGTERM ends it with code 0.
       'grep "pid $! " started; kill $!; wait $!',
@@ -82,7 +86,8 @@ describe('the archive of a release', () => {
 
   it('suggests commands that work outside a clone', () => {
     const output = onNewMachine(
-      '"$tree/etcd" & "$tree/etcdctl" snapshot save saved.db',
+      serving('"$tree/etcd"'),
+      '"$tree/etcdctl" snapshot save saved.db',
       '"$tree/synod" snapshot restore saved.db --data-dir restored --id 1 --peers 1=127.0.0.1:7201 2>&1',
     );
     expect(output).to.match(/^ {2}synod serve /m);
