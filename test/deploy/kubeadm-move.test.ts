@@ -19,6 +19,13 @@ describe("kubeadm's control plane", () => {
   }
 
   /** @param edit the script of sed that changes kubeadm's configuration as the guide says */
+  async function recordImage(edit: string): Promise<void> {
+    await lab.run(
+      `echo ${quoted(edit)} > /root/edit.sed && export KUBE_EDITOR='sed -i -E -f /root/edit.sed'`,
+    );
+    await follow('6. Record the image');
+  }
+
   async function move(replacement: string, edit: string): Promise<void> {
     const secretsBefore = await secrets();
     await follow('1. Prepare');
@@ -26,10 +33,7 @@ describe("kubeadm's control plane", () => {
     await follow('3. Save a snapshot');
     await follow(replacement);
     await follow('5. Start the API servers');
-    await lab.run(
-      `echo ${quoted(edit)} > /root/edit.sed && export KUBE_EDITOR='sed -i -E -f /root/edit.sed'`,
-    );
-    await follow('6. Record the image');
+    await recordImage(edit);
     expect(await secrets()).to.equal(secretsBefore);
 
     await lab.run(
@@ -62,6 +66,19 @@ describe("kubeadm's control plane", () => {
     expect(await lab.run('kubectl -n kube-system get pod etcd-lab -o jsonpath={..restartCount}')).to.equal(
       '0',
     );
+  });
+
+  it('changes to another image of Synod with kubeadm upgrade', async () => {
+    const tag = '3.7.0-synod.99.0.0';
+    const image = `registry.example.com/synod/etcd:${tag}`;
+    const secretsBefore = await secrets();
+    await lab.run(`docker tag synod-etcd:${version} ${image} && docker push ${image}`);
+    await recordImage(`s/imageTag: .*/imageTag: ${tag}/`);
+    await follow('Upgrade Synod');
+    expect(await lab.run('kubectl -n kube-system get pod etcd-lab -o jsonpath={.spec..image}')).to.equal(
+      image,
+    );
+    expect(await secrets()).to.equal(secretsBefore);
   });
 
   it('moves back with all that was written on Synod', async () => {
