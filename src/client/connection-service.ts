@@ -63,7 +63,11 @@ export function selectorFor(
   const binding = new ClusterBinding(endpoints.map(connect), realClock, clusterId);
   const selector = new RoundRobinSelector(binding.endpoints, realRandom);
   const follower = new MemberFollower({
-    ...{ selector, binding, connect, timeoutMs, closing },
+    selector,
+    binding,
+    connect,
+    timeoutMs,
+    closing,
     clock: backgroundClock,
   });
   membersHash.add((hash) => follower.onHash(hash));
