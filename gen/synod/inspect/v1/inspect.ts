@@ -39,14 +39,6 @@ export interface GetStatusResponse {
   incarnation: string;
   /** Software version. */
   version: string;
-  /** Commit of the software. Absent before version 0.5.0. */
-  commit?:
-    | string
-    | undefined;
-  /** Highest state version that the software supports. Absent before version 0.5.0. */
-  maxStateVersion?:
-    | number
-    | undefined;
   /** Whether the replica has had contact with a majority within two Hello intervals. */
   serving: boolean;
   slots: Slots | undefined;
@@ -112,7 +104,15 @@ export interface GetStatusResponse {
     | string
     | undefined;
   /** Absent unless the replica saves backups and has an intact one. */
-  restorable: Restorable | undefined;
+  restorable:
+    | Restorable
+    | undefined;
+  /** Commit of the software. Absent before version 0.5.0. */
+  commit?:
+    | string
+    | undefined;
+  /** Highest state version that the software supports. Absent before version 0.5.0. */
+  maxStateVersion?: number | undefined;
 }
 
 /**
@@ -365,8 +365,6 @@ function createBaseGetStatusResponse(): GetStatusResponse {
     clusterId: "",
     incarnation: "",
     version: "",
-    commit: undefined,
-    maxStateVersion: undefined,
     serving: false,
     slots: undefined,
     sessions: undefined,
@@ -390,6 +388,8 @@ function createBaseGetStatusResponse(): GetStatusResponse {
     historyId: undefined,
     parentHistoryId: undefined,
     restorable: undefined,
+    commit: undefined,
+    maxStateVersion: undefined,
   };
 }
 
@@ -412,12 +412,6 @@ export const GetStatusResponse: MessageFns<GetStatusResponse> = {
     }
     if (message.version !== "") {
       writer.uint32(50).string(message.version);
-    }
-    if (message.commit !== undefined) {
-      writer.uint32(266).string(message.commit);
-    }
-    if (message.maxStateVersion !== undefined) {
-      writer.uint32(272).uint64(message.maxStateVersion);
     }
     if (message.serving !== false) {
       writer.uint32(56).bool(message.serving);
@@ -488,6 +482,12 @@ export const GetStatusResponse: MessageFns<GetStatusResponse> = {
     if (message.restorable !== undefined) {
       Restorable.encode(message.restorable, writer.uint32(226).fork()).join();
     }
+    if (message.commit !== undefined) {
+      writer.uint32(266).string(message.commit);
+    }
+    if (message.maxStateVersion !== undefined) {
+      writer.uint32(272).uint64(message.maxStateVersion);
+    }
     return writer;
   },
 
@@ -550,22 +550,6 @@ export const GetStatusResponse: MessageFns<GetStatusResponse> = {
             }
 
             message.version = reader.string();
-            continue;
-          }
-          case 33: {
-            if (tag !== 266) {
-              break;
-            }
-
-            message.commit = reader.string();
-            continue;
-          }
-          case 34: {
-            if (tag !== 272) {
-              break;
-            }
-
-            message.maxStateVersion = longToNumber(reader.uint64());
             continue;
           }
           case 7: {
@@ -750,6 +734,22 @@ export const GetStatusResponse: MessageFns<GetStatusResponse> = {
             }
 
             message.restorable = Restorable.decode(reader, reader.uint32());
+            continue;
+          }
+          case 33: {
+            if (tag !== 266) {
+              break;
+            }
+
+            message.commit = reader.string();
+            continue;
+          }
+          case 34: {
+            if (tag !== 272) {
+              break;
+            }
+
+            message.maxStateVersion = longToNumber(reader.uint64());
             continue;
           }
         }
