@@ -114,9 +114,9 @@ describe('synod dev --engine primary-backup', () => {
         ].join('\n'),
       );
       expect(dev.stderr).to.match(/^2 replicas and a view service: .*in memory, \.\/data is not used$/m);
-      const [, ...put] = /^ {2}\.\/synod (put) (.*)$/m.exec(dev.stderr)!;
+      const [, ...put] = /^ {2}synod (put) (.*)$/m.exec(dev.stderr)!;
       expect((await runClient(put.join(' ').split(' '))).exitCode).to.equal(0);
-      const [, ...get] = /^ {2}\.\/synod (get) (.*)$/m.exec(dev.stderr)!;
+      const [, ...get] = /^ {2}synod (get) (.*)$/m.exec(dev.stderr)!;
       expect((await runClient(get.join(' ').split(' '))).stdout).to.equal('hello\n');
       const pids = [...dev.stdout.matchAll(/pid (\d+)/g)].map(([, pid]) => Number(pid));
       dev.pressCtrlC();

@@ -67,7 +67,7 @@ describe('synod dev --tls', () => {
     );
     expect(atPeers.exit).to.equal(2);
     expect(atPeers.stderr).to.contain(
-      '"CN=peer" is not valid for 127.0.0.1; its names: URI:synod://synod/peer',
+      '"CN=client" is not a peer certificate of this cluster; its names: none; expected: URI:synod://synod/peer',
     );
   });
 });
