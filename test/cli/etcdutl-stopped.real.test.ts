@@ -12,7 +12,7 @@ import { put, range } from '../api/etcd/etcd-client.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
 import { untilAllServe } from '../support/all-serve.js';
 import { callAt, type CallMethod } from '../support/users.js';
-import { runCommandLine } from './fake-terminal.js';
+import { FakeTerminal, runCommandLine } from './fake-terminal.js';
 
 const etcdutl = (...words: string[]) => runCommandLine(['etcdutl', ...words]);
 const stateFilesIn = async (path: string) =>
@@ -122,6 +122,14 @@ describe('synod etcdutl on a stopped member', () => {
       await mkdir(foreign);
       expect(await etcdutl(...words, foreign)).to.include({ exitCode: 78 });
       expect(await readdir(foreign)).to.deep.equal([]);
+    });
+
+    it(`does not report success after Ctrl-C: ${words[0]}`, async () => {
+      const path = copyOf(original);
+      const terminal = new FakeTerminal();
+      terminal.note = () => terminal.interrupt();
+      const result = await whileRunning(path, () => runCommandLine(['etcdutl', ...words, path], terminal));
+      expect(result.exitCode).to.equal(130);
     });
   }
 });

@@ -19,10 +19,10 @@ interface RestoreFlags {
   readonly bumpRevision: number;
 }
 
-/** Scripts for etcdutl take 0 for a restored or intact snapshot, so this is the code that a shell reports after Ctrl-C. */
+/** Scripts for etcdutl take 0 for success, so this is the code that a shell reports after Ctrl-C. */
 const interruptedExitCode = 130;
 
-function reportInterruption(terminal: Terminal): ExitCode {
+export function reportInterruption(terminal: Terminal): ExitCode {
   terminal.note('interrupted');
   return interruptedExitCode;
 }

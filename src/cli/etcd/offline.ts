@@ -24,6 +24,7 @@ import {
 import { describeSystemError, formatSize } from '../format.js';
 import { exists, fileFailure, requireDirectory } from '../snapshot/commands.js';
 import type { Terminal } from '../terminal.js';
+import { reportInterruption } from './etcdutl.js';
 import { Settings } from './settings.js';
 import { writeOut } from './write-out.js';
 
@@ -45,6 +46,7 @@ export async function hashkvCommand(
       : hashDirectory(directory, rev, terminal.interrupted);
   };
   const result = await whenUnlocked(path, command, terminal, hash);
+  if (result === 'interrupted') return reportInterruption(terminal);
   return writeOut(terminal, command, result, [
     { field: 'Hash', value: result.hash },
     { field: 'Hash revision', value: result.hashRevision },
@@ -63,6 +65,7 @@ export async function defragCommand(
   const sizes = await whenUnlocked(directory, command, terminal, () =>
     defragmentDirectory(directory, terminal.interrupted),
   );
+  if (sizes === 'interrupted') return reportInterruption(terminal);
   terminal.note(
     sizes === undefined
       ? `nothing to defragment: the store in ${directory} is small, and has no state file`
@@ -107,7 +110,7 @@ async function whenUnlocked<Value>(
   command: Command,
   terminal: Terminal,
   work: () => Promise<Value>,
-): Promise<Value> {
+): Promise<Value | 'interrupted'> {
   const { timeout = '' } = command.optsWithGlobals<{ readonly timeout?: string }>();
   const waitMs =
     new Settings(new Map([['timeout', timeout]])).parsed('timeout', parseGoDuration) ?? defaultLockWaitMs;
@@ -116,8 +119,7 @@ async function whenUnlocked<Value>(
     try {
       return await work();
     } catch (error) {
-      if (terminal.interrupted.aborted)
-        throw new CommandFailure({ kind: 'interrupted', message: 'interrupted' });
+      if (terminal.interrupted.aborted) return 'interrupted';
       if (!(error instanceof DirectoryInUse) || realClock.now() >= endMs) throw failureOf(error, path);
       if (attempt === 1) terminal.note(`waiting for the process that uses ${error.directory} to stop`);
     }
