@@ -56,6 +56,7 @@ describe('the probes of the container', () => {
     for (const path of ['/livez', '/readyz', '/health', '/metrics'])
       await eventually(path, async () => (await statusOf(path)) === 200);
     expect(await statusOf('/')).to.equal(404);
+    expect(await (await fetch(`http://${address}/`)).text()).to.include('Available pages: /health,');
     expect(await statusOf('/v3/kv/range', { method: 'POST', body: '{"key":"YQ=="}' })).to.be.within(404, 405);
     const range = callAt(address)(KVService.range, RangeRequest.decode(new Uint8Array()));
     expect(await range.catch(String)).to.include('UNIMPLEMENTED');

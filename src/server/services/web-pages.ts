@@ -37,20 +37,19 @@ export function serveWebPages(
     ['/version', () => json({ etcdserver: apiVersion, etcdcluster: apiVersion })],
     ['/metrics', () => (metrics ??= metricsPage().finally(() => (metrics = undefined)))],
   ]);
-  const notFound = textPage(404, `Page not found. Available pages: /, ${[...pages.keys()].join(', ')}.`);
-  const load = async (target: string): Promise<Page> => {
+  const load = async (target: string, otherPaths: readonly string[]): Promise<Page> => {
     const [path = ''] = target.split('?');
     return (
       (await pages.get(singleChecks.get(path) ?? path)?.(new URLSearchParams(target.slice(path.length)))) ??
-      notFound
+      textPage(404, `Page not found. Available pages: ${[...otherPaths, ...pages.keys()].join(', ')}.`)
     );
   };
   server.serveHttp(
     livePage,
-    (target) => (/^\/($|\?|page\/)/.test(target) ? undefined : load(target)),
+    (target) => (/^\/($|\?|page\/)/.test(target) ? undefined : load(target, ['/'])),
     gateway,
   );
-  return load;
+  return (target) => load(target, []);
 }
 
 /** A serializable read needs no majority. */
