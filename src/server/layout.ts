@@ -79,7 +79,14 @@ export async function findFiles(dataDirectory: string, layout: Layout): Promise<
   const top = await namesIn(dataDirectory);
   if (!top.includes(memberFolder)) return dataDirectory;
   const below = await namesIn(member);
-  if (layout === 'etcd' && (below.includes('snap') || below.includes('wal')))
+  const hasEtcdData = layout === 'etcd' && (below.includes('snap') || below.includes('wal'));
+  // etcd ignores the files of Synod and starts without keys, so an import would replace the data by an empty store.
+  if (hasEtcdData && [...top, ...below].includes(identityFile))
+    throw new DirectoryMismatch(
+      `${dataDirectory} holds the data of both Synod and etcd, probably because etcd was started on it. ` +
+        `To use Synod's data, move snap and wal out of ${member}`,
+    );
+  if (hasEtcdData)
     throw new DirectoryMismatch(
       `${dataDirectory} holds the data of etcd, which must be imported. Move ${member} aside, and run ` +
         '`synod etcdutl snapshot restore` with a snapshot or its snap/db; or start with another --data-dir, and run `synod migrate`',

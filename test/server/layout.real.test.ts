@@ -104,6 +104,17 @@ describe('the place of the files in a data directory', () => {
     expect(failures).to.deep.equal([]);
   });
 
+  it('says how to keep its data after etcd has started on the directory', async () => {
+    const replica = await start();
+    await write(replica, 'key');
+    await stop(replica);
+    const ofEtcd = ['snap', 'wal'].map((name) => join(data, 'member', name));
+    for (const folder of ofEtcd) await mkdir(folder);
+    expect(await start().catch(String)).to.include("To use Synod's data, move snap and wal out of");
+    for (const folder of ofEtcd) await rm(folder, { recursive: true });
+    expect(await read(await start(), 'key')).to.equal('value');
+  });
+
   it('is member/ for a new member, where `serve` and a reader find them, and the lock holds', async () => {
     await mkdir(data);
     await writeFile(join(data, 'config'), '');
