@@ -96,14 +96,29 @@ export function toRpcStatus(error: CallError): Status {
   };
 }
 
+/** The trailers have the message twice, percent-encoded and in base64, and most gRPC clients accept 8 KiB of them. */
+const messageLimitBytes = 1536;
+
+/** A message can quote a request. Some clients give up the whole connection, with all its calls, if the trailers are too long. */
+function withinLimit(message: string): string {
+  if (Buffer.byteLength(message) <= messageLimitBytes) return message;
+  const start = Buffer.alloc(messageLimitBytes);
+  // This writes only whole characters.
+  const length = start.write(message);
+  return `${start.toString('utf8', 0, length)}…`;
+}
+
 /** Encodes an error as the end of a call: code, message, details and trailers. */
 export function toCallStatus(error: CallError): CallStatus {
-  const metadata: MetadataEntry[] = [[detailsKey, Status.encode(toRpcStatus(error)).finish()]];
+  const message = withinLimit(error.message);
+  const metadata: MetadataEntry[] = [
+    [detailsKey, Status.encode({ ...toRpcStatus(error), message }).finish()],
+  ];
   if (error.retryAfterMs !== undefined) metadata.push([retryKey, String(error.retryAfterMs)]);
   if (error.leader !== undefined) metadata.push([leaderKey, error.leader]);
   if (error.clusterId !== undefined) metadata.push([clusterKey, Buffer.from(error.clusterId, 'utf8')]);
   if (error.heldPrefix !== undefined) metadata.push([heldPrefixKey, Buffer.from(error.heldPrefix, 'latin1')]);
-  return { code: status[error.code], message: error.message, metadata };
+  return { code: status[error.code], message, metadata };
 }
 
 let latest:

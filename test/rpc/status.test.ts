@@ -3,6 +3,7 @@ import { expect } from 'chai';
 import fc from 'fast-check';
 import { ErrorInfo } from '../../gen/google/rpc/error_details.js';
 import { Status } from '../../gen/google/rpc/status.js';
+import { statusFields } from '../../src/grpc-server/metadata.js';
 import { CallError, toCallError, type CallCode, type CallReason } from '../../src/rpc/call-error.js';
 import { fromServiceError, toCallStatus, toRpcStatus } from '../../src/rpc/status.js';
 
@@ -168,4 +169,20 @@ describe('toCallError', () => {
     });
     expect(toCallError('text').message).to.equal('internal error: text');
   });
+});
+
+describe('the trailers of an error that quotes a long input', () => {
+  for (const character of ['/', '%', '€', '😀']) {
+    it(`fit into the 8 KiB that gRPC clients accept: ${character}`, () => {
+      const message = `unknown service "${character.repeat(200_000)}"`;
+      const sent = toCallStatus(new CallError({ code: 'NOT_FOUND', reason: 'UNKNOWN', message }));
+      const bytes = statusFields(sent).reduce(
+        (sum, { name, value }) => sum + name.length + value.length + 32,
+        0,
+      );
+      expect(bytes).to.be.below(8192);
+      expect(sent.message).to.match(new RegExp(`^unknown service "(${character})+…$`));
+      expect(Status.decode(sent.metadata![0]![1] as Uint8Array).message).to.equal(sent.message);
+    });
+  }
 });
