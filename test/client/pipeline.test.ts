@@ -71,9 +71,8 @@ describe('the pipeline of a clerk', () => {
   };
 
   it('reads the results that have arrived during a stall before it times out', async () => {
-    const [answered, silent] = ['a', 'b'].map((key) =>
-      execute(get(key), undefined, { longestTimeoutMs: 8000 }),
-    );
+    const answered = execute(get('a'), undefined, { longestTimeoutMs: 8000 });
+    const silent = execute(get('b'), undefined, { longestTimeoutMs: 8000 });
     await turn();
     stall(500);
     await turn(timeoutMs);

@@ -42,7 +42,8 @@ export async function largeCluster(engine: EngineName, options: Partial<Simulate
       return held;
     },
     async expectCaughtUp() {
-      const [first, last] = [() => cluster.replica(1), () => cluster.cluster.replicaOn(cluster.machine(3))];
+      const first = () => cluster.replica(1);
+      const last = () => cluster.cluster.replicaOn(cluster.machine(3));
       await cluster.until(() => last()?.serving === true && last()?.digest === first().digest);
       expect(last()!.versions!.get('counter')?.value).to.have.lengthOf(appended);
     },
