@@ -1,4 +1,5 @@
 import { createRequire } from 'node:module';
+import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import shortCrc32 from 'crc-32';
 import type * as Lmdb from 'lmdb';
@@ -13,7 +14,11 @@ export type Database = Lmdb.RootDatabase<Buffer, string> & {
 const require = createRequire(import.meta.url);
 
 /** The library is loaded on demand, because that fails on some platforms. */
-const library = (): typeof Lmdb => require('lmdb') as typeof Lmdb;
+function library(): typeof Lmdb {
+  const commonJs = require.resolve('lmdb');
+  // The CommonJS build parses its own path as a URL, so these characters need the ES modules, which load more slowly.
+  return require(/[%#?]/.test(commonJs) ? join(commonJs, '../../node-index.js') : commonJs) as typeof Lmdb;
+}
 
 /** Why `lmdb` cannot be loaded; undefined if it can. Its binary can be missing, or need a newer C library. */
 export function loadProblem(): string | undefined {

@@ -1,6 +1,6 @@
 import { spawnSync } from 'node:child_process';
-import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { mkdir, readFile, rm, symlink, writeFile } from 'node:fs/promises';
+import { join, resolve } from 'node:path';
 import { expect } from 'chai';
 import { openDirectory } from '../../../src/nodejs/directory.js';
 import { nodeDisk, readOnlyDisk } from '../../../src/nodejs/disk.js';
@@ -18,6 +18,20 @@ describe('a table', () => {
   let directory: TemporaryDirectory;
   beforeEach(async () => (directory = await temporaryDirectory()));
   afterEach(() => directory.remove());
+
+  it('loads its library from a path with characters that are special in URLs', async () => {
+    const script = `
+      const { loadProblem } = await import(url.pathToFileURL(process.argv[1]));
+      console.log(loadProblem() ?? 'loaded');`;
+    for (const name of ['100%', 'a%20b', 'a#b', 'a?b']) {
+      const installation = join(directory.path, name);
+      await symlink(resolve('.'), installation);
+      const module = join(installation, 'build/src/nodejs/lmdb/database.js');
+      const flags = ['--preserve-symlinks', '--input-type=module', '--eval', script, module];
+      const { stdout, stderr } = spawnSync(process.execPath, flags, { encoding: 'utf8' });
+      expect(stdout + stderr, name).to.equal('loaded\n');
+    }
+  });
 
   for (const kind of ['LMDB', 'the simulator']) {
     it(`of ${kind} behaves as a sorted map, also when it is opened again`, async () => {
