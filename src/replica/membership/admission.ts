@@ -110,6 +110,12 @@ export class VotingAdmission {
     if (this.#isSuspended && objection !== undefined) return `not participating: ${objection.message}`;
     if (voteGuard.canVote) return '';
     if (objection !== undefined) return `not voting: ${objection.message}`;
+    if (this.#confirmed.size >= this.#needed) {
+      const step = this.#hasAskedAll
+        ? 'waiting for its disk'
+        : `contacting replica ${this.#unasked.join(', ')}`;
+      return `not voting yet: ${step}`;
+    }
     const missing = registry.peers.filter((peer) => !this.#confirmed.has(peer));
     return (
       `not voting yet: ${this.#confirmed.size} of the ${this.#needed} required replicas have recorded it; ` +
@@ -221,9 +227,16 @@ export class VotingAdmission {
     return this.#options.isConfirmed || others === 0 ? 0 : majorityOf(others);
   }
 
-  get #hasAskedAll(): boolean {
+  /** The peers to which no Hello has succeeded or failed yet. */
+  get #unasked(): ReplicaId[] {
     const { members, me } = this.#options.registry;
-    return members.every(({ id, address }) => id === me || address === '' || this.#answered.has(id));
+    return members
+      .filter(({ id, address }) => id !== me && address !== '' && !this.#answered.has(id))
+      .map(({ id }) => id);
+  }
+
+  get #hasAskedAll(): boolean {
+    return this.#unasked.length === 0;
   }
 
   get #isReady(): boolean {

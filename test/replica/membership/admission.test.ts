@@ -96,6 +96,14 @@ async function peersNeeded(memberCount: number): Promise<number> {
 }
 
 describe('voting admission', () => {
+  it('names the peers that it still asks when it needs no more confirmations', () => {
+    const { admission } = new AdmissionFixture(3, { isConfirmed: true });
+    admission.onHelloCompleted(replicaId(2));
+    expect(admission.unavailableReason).to.equal('not voting yet: contacting replica 3');
+    admission.onHelloCompleted(replicaId(3));
+    expect(admission.unavailableReason).to.equal('not voting yet: waiting for its disk');
+  });
+
   it('requires that a majority of the other members has recorded a new replica', async () => {
     const needed: number[] = [];
     for (const memberCount of [1, 2, 3, 4, 5, 6, 7]) needed.push(await peersNeeded(memberCount));
