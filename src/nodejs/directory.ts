@@ -52,9 +52,18 @@ const volumeFolders: ReadonlySet<string> = new Set([
   '.Trashes',
 ]);
 
+/** etcd writes a file of this name to test its `member/`, and exits if that fails. */
+const etcdProbe = '.touch';
+
+/** Keeps etcd from starting on `memberDirectory`, where it would ignore Synod's files and serve an empty store. */
+export async function excludeEtcd(memberDirectory: string): Promise<void> {
+  // The folder usually exists. If the disk has no room for it, the replica must start nevertheless.
+  await mkdir(join(memberDirectory, etcdProbe), { mode: directoryMode }).catch(() => undefined);
+}
+
 /** Returns the sorted names in a directory. The root of a new volume counts as empty. */
 export async function directoryContent(path: string): Promise<string[]> {
-  return (await readdir(path)).filter((name) => !volumeFolders.has(name)).sort();
+  return (await readdir(path)).filter((name) => !volumeFolders.has(name) && name !== etcdProbe).sort();
 }
 
 /**

@@ -8,7 +8,7 @@
 import { link, mkdir, readdir, rename, rm, stat } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { whenDescriptorsAllow } from '../nodejs/descriptors.js';
-import { directoryMode, openDirectory, unusableDirectory } from '../nodejs/directory.js';
+import { directoryMode, excludeEtcd, openDirectory, unusableDirectory } from '../nodejs/directory.js';
 import {
   DirectoryInUse,
   lockDirectory,
@@ -177,6 +177,7 @@ export class ReplicaFiles {
     const files = new ReplicaFiles(dataDirectory, layout, locked, trace);
     try {
       await wrapErrors(`the recovery of ${dataDirectory}`, () => files.#recover());
+      if (files.path !== dataDirectory) await excludeEtcd(files.path);
       return files;
     } catch (error) {
       await files.release();
@@ -262,6 +263,7 @@ export class ReplicaFiles {
       await mkdir(draft, { mode: directoryMode });
       // The lock moves with its directory, so `member/` is never without one.
       lock = await lockDirectory(draft);
+      await excludeEtcd(draft);
       await this.#linkFiles(this.dataDirectory, draft);
       await rename(draft, join(this.dataDirectory, memberFolder));
     } catch (error) {

@@ -37,6 +37,31 @@ describe("etcd's runbooks", () => {
     expect(await etcdctl(cluster.address, 'get k')).to.equal('k\nsaved\n');
   });
 
+  it('keep etcd from starting as an empty store on a new or a restored member', async () => {
+    const cluster = await etcdMembers('synod', directory.path, 1);
+    const etcd = await etcdMembers('etcd', directory.path, 1);
+    const expectProtected = async () => {
+      expect(await etcd.start().then(() => 'etcd serves', String)).to.include(
+        'cannot access member directory',
+      );
+      await cluster.start();
+      expect(await etcdctl(cluster.address, 'get k')).to.equal('k\nv\n');
+      await cluster.stop();
+    };
+    await cluster.start();
+    await etcdctl(cluster.address, 'put k v');
+    await etcdctl(cluster.address, `snapshot save ${path('backup.db')}`);
+    await cluster.stop();
+    await expectProtected();
+
+    // The pattern leaves hidden files behind.
+    for (const removed of ['member/*', 'member']) {
+      await runProgram(['sh', '-c', `rm -r "$0"/${removed}`, cluster.directoryOf(0)]);
+      await cluster.restore(path('backup.db'));
+      await expectProtected();
+    }
+  });
+
   it('save and continue the last member of three, and add the others again with the flag still set', async () => {
     const flags = ['--election-timeout=1000'];
     const cluster = await etcdMembers('synod', directory.path, 3, flags);

@@ -5,6 +5,7 @@ import { EtcdDatabase } from '../../etcd-data/database.js';
 import { withFile } from '../../etcd-data/file.js';
 import { statusOf, type DatabaseStatus } from '../../etcd-data/status.js';
 import { defaultEngine, version as synodVersion } from '../../server/defaults.js';
+import { excludeEtcd } from '../../nodejs/directory.js';
 import { newMemberDirectory } from '../../server/layout.js';
 import { restoreSnapshot, type RestoreOptions } from '../../server/restore/restore.js';
 import { exitCodes, storageFailure, wrongUsage, type ExitCode } from '../errors.js';
@@ -72,6 +73,7 @@ export async function restoreCommand(
     throw fileFailure(error, path);
   });
   if (restored === undefined) return reportInterruption(terminal);
+  await excludeEtcd(options.dataDirectory);
   terminal.note(`restored ${restored.keys} keys at revision ${restored.revision} to ${dataDirectory}`);
   return exitCodes.done;
 }
