@@ -163,7 +163,7 @@ else
 	@$(call run_tests,$(MOCHA) --jobs $(CORES) --node-option no-turbo-inlining --node-option min-semi-space-size=64 \
 	  --node-option max-semi-space-size=64 --require ./build/test/no-sockets.js, \
 	  $(call slow_first,sim contract check state/snapshot engines storage,$(DETERMINISTIC_TESTS)))
-	@$(call run_tests,$(MOCHA) --jobs $(LAB_JOBS) --node-option no-turbo-inlining,$(LAB_TESTS))
+	@$(call run_tests,$(MOCHA) --jobs $(LAB_JOBS) --node-option no-turbo-inlining,$(call slow_first,scenarios/omnipaxos,$(LAB_TESTS)))
 endif
 
 test-real: build-tests ## run the other tests with real clocks, sockets, disks and processes
