@@ -27,7 +27,11 @@ export default class ProgressReporter extends Mocha.reporters.Base {
     };
     runner.run = countFiles;
     runner.on(EVENT_TEST_PASS, (test) => this.#add(test, 'passed'));
-    runner.on(EVENT_TEST_FAIL, (test) => this.#add(test, 'failed'));
+    runner.on(EVENT_TEST_FAIL, (test, error: Error) => {
+      this.#add(test, 'failed');
+      // The full report can be hours away, and an interrupted run has none.
+      console.log(`FAILED ${test.fullTitle()}: ${String(error.message).slice(0, 500)}`);
+    });
     runner.on(EVENT_SUITE_END, (suite) => {
       if (!suite.root) return;
       for (const [file, { passed, failed, ms }] of this.#files) {

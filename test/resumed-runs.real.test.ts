@@ -21,15 +21,16 @@ describe('a run of test-all that continues', () => {
     const files = ['', "it('b', fail)", 'after(fail)'].map((more, index) =>
       write(
         `${index}.cjs`,
-        `const fail = () => { throw new Error(); }; describe('', () => { it('a', () => {}); ${more} })`,
+        `const fail = () => { throw new Error('the cause'); }; describe('', () => { it('a', () => {}); ${more} })`,
       ),
     );
     const list = write('passed', '');
-    run(
+    const { stdout } = run(
       'node_modules/.bin/mocha',
       `--no-config --parallel --jobs 2 -R build/test/progress-reporter.js -O passed=${list} ${files.join(' ')}`,
     );
     expect(readFileSync(list, 'utf8')).to.equal(`${files[0]}\n`);
+    expect(stdout).to.match(/^FAILED +b: the cause$/m);
   });
 
   it('leaves out the recorded files', () => {
