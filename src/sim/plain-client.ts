@@ -15,6 +15,8 @@ export type CallableClient = Pick<BaseClerk, 'find' | 'put' | 'append' | 'putHas
 const defaultTimeoutMs = 5000;
 const attemptTimeoutMs = 1000;
 const retryMs = 50;
+/** A retry would fail in the same way. Earlier software rejects a request id with `NOT_AVAILABLE`. */
+const finalReasons: readonly CallError['reason'][] = ['NOT_AVAILABLE', 'QUOTA_EXCEEDED', 'VALUE_LIMIT'];
 
 /**
  * A gRPC client without sessions, as in other languages. It stays at one server, and uses the next one after a failure. It
@@ -74,9 +76,7 @@ export class PlainClient implements CallableClient {
         const { message, reason } = error;
         mayHaveExecuted ||= !hasNotExecuted(error);
         const outcome = mayHaveExecuted ? 'unknown' : 'not-executed';
-        // Earlier software does not remember request ids.
-        const isFinal =
-          reason === 'NOT_AVAILABLE' || reason === 'QUOTA_EXCEEDED' || (mayHaveExecuted && !isRepeatable);
+        const isFinal = finalReasons.includes(reason) || (mayHaveExecuted && !isRepeatable);
         if (isFinal || this.#clock.now() + retryMs >= endMs) {
           throw new ClerkError({ kind: 'refused', message, outcome, reason, failures: [] });
         }
