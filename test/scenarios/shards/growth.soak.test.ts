@@ -82,7 +82,12 @@ describe('a cluster of processes with data, under 16 clerks that append', () => 
               await killLeaderDuring(1, add(2), drain(2));
               await killLeaderDuring(3, add(3), drain(3));
               await killLeaderDuring(2, drain(2), add(2));
-              expect(await synod('group', 'list')).to.match(/^2 +drained +0 [^]*^3 +active +3 /m);
+              // A group is listed as down after 3 s without a response, which the kill can cause.
+              const list = await until('no group is down', hangLimitMs, async () => {
+                const listed = await synod('group', 'list');
+                return listed.includes(' down ') ? undefined : listed;
+              });
+              expect(list, list).to.match(/^2 +drained +0 [^]*^3 +active +3 /m);
             },
             150,
           );
