@@ -120,9 +120,9 @@ describe('synod undo', () => {
         await Groups.with({ groups: 2 }, async (other) => {
           const stranger = etcdAt(other)(2);
           await Promise.all(Array.from({ length: 260 }, () => stranger.put(put('app/1', 'other'))));
-          expect(
-            (await undoAt(other, 2)('app/', '--to', time, '--archive', archive, '--yes')).stderr,
-          ).to.include('the archive is of another cluster');
+          const refusal = await undoAt(other, 2)('app/', '--to', time, '--archive', archive, '--yes');
+          expect(refusal.stderr).to.include('the archive is of another cluster');
+          expect(refusal.exitCode).to.equal(exitCodes.refused);
         });
         for (const to of [time, `${revision}`]) {
           await client.compact({
