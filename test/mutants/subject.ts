@@ -47,7 +47,7 @@ async function runSeed(mutant: Mutant, seed: number) {
     );
   }
   const { simulate } = await import('../../src/sim/simulate.js');
-  const { verdict } = await simulate({
+  return await simulate({
     engine,
     replicas,
     groups: mutant.groups,
@@ -58,8 +58,11 @@ async function runSeed(mutant: Mutant, seed: number) {
     enablesAuth: mutant.enablesAuth ?? false,
     setsQuotas: mutant.setsQuotas ?? false,
     hasTrace: false,
-  });
-  return verdict.kind === 'failed' ? verdict : undefined;
+  }).then(
+    ({ verdict }) => (verdict.kind === 'failed' ? verdict : undefined),
+    // The checks of the simulator call the mutated code too, which can throw there.
+    (error: unknown) => ({ check: 'no unhandled errors', message: describeError(error) }),
+  );
 }
 
 async function runSeeds({ mutant, firstSeed, seedLimit }: Task): Promise<void> {
