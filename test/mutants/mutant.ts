@@ -41,6 +41,16 @@ export interface Mutant {
   readonly edits: readonly Edit[];
 }
 
+/** A setting in which many messages are late and clerks retry early, so that the log has many copies of writes. */
+export const frequentCopies: readonly Edit[] = [
+  { file: 'sim/plan.js', find: 'random.below(3) === 0 ? 0.02 : 0', replace: '0.2' },
+  {
+    file: 'sim/clusters/voting-cluster.js',
+    find: 'attemptTimeoutMs = 1000',
+    replace: 'attemptTimeoutMs = 100',
+  },
+];
+
 /** All substitutions of a mutant. */
 export const allEditsOf = ({ setting = [], edits }: Mutant): readonly Edit[] => [...setting, ...edits];
 

@@ -1,4 +1,4 @@
-import type { Mutant } from './mutant.js';
+import { frequentCopies, type Mutant } from './mutant.js';
 
 const engine = 'paxos';
 
@@ -102,14 +102,11 @@ export const readMutants: readonly Mutant[] = [
     name: 'refusal-not-recorded',
     rule: 'R8: a refusal at apply is recorded like any other result, so that no copy of the write runs later',
     engine,
-    // Values reach their limit, and clerks retry early.
+    // A single value often reaches its limit, and is often replaced before the copy arrives.
     setting: [
       { file: 'state/limits.js', find: 'valueLimitBytes = 1024 * 1024', replace: 'valueLimitBytes = 20' },
-      {
-        file: 'sim/clusters/voting-cluster.js',
-        find: 'attemptTimeoutMs = 1000',
-        replace: 'attemptTimeoutMs = 300',
-      },
+      { file: 'sim/plan.js', find: 'keyCount: 3 + random.below(hasBursts ? 3 : 8)', replace: 'keyCount: 1' },
+      ...frequentCopies,
     ],
     edits: [
       {
@@ -192,6 +189,7 @@ export const readMutants: readonly Mutant[] = [
     name: 'reply-forgotten-too-early',
     rule: 'R8: the reply to a write is kept until the client has acknowledged it',
     engine,
+    setting: frequentCopies,
     edits: [
       {
         file: 'state/session-entry.js',
