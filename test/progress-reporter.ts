@@ -27,7 +27,7 @@ export default class ProgressReporter extends Mocha.reporters.Base {
     };
     runner.run = countFiles;
     runner.on(EVENT_TEST_PASS, (test) => this.#add(test, 'passed'));
-    runner.on(EVENT_TEST_FAIL, (test, error: Error) => {
+    runner.on(EVENT_TEST_FAIL, (test, error: { message?: unknown }) => {
       this.#add(test, 'failed');
       // The full report can be hours away, and an interrupted run has none.
       console.log(`FAILED ${test.fullTitle()}: ${String(error.message).slice(0, 500)}`);

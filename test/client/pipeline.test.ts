@@ -77,9 +77,9 @@ describe('the pipeline of a clerk', () => {
     stall(500);
     await turn(timeoutMs);
     answer(streams[0]!, 1, found('of a'));
-    expect(await answered!.promise).to.deep.equal(found('of a'));
+    expect(await answered.promise).to.deep.equal(found('of a'));
     await turn(timeoutMs);
-    expect(silent!.outcome).to.equal('rejected');
+    expect(silent.outcome).to.equal('rejected');
   });
 
   it('counts a timeout from the end of a long turn, within the time of the call', async () => {
