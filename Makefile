@@ -293,9 +293,12 @@ bench: build-tests build/go/.built ## compare the speed of Synod and etcd; ARGS=
 typecheck: $(INSTALLED) ## check the types
 	for project in . src/page/browser src/diagram/browser; do $(TSC) --noEmit -p $$project; done
 
-lint: typecheck ## check types, style, regular expressions, layers and the compatibility of proto/
-	$(BIN)/oxlint src test bench
+.PHONY: lint-patterns
+lint-patterns: $(INSTALLED)
 	node check-patterns.js
+
+lint: typecheck lint-patterns ## check types, style, regular expressions, layers and the compatibility of proto/
+	$(BIN)/oxlint src test bench
 	$(BIN)/buf lint
 	$(BIN)/buf format --diff --exit-code --path proto/synod
 	@rm -rf build/gen-fresh && $(BIN)/buf generate -o build/gen-fresh && \
