@@ -26,8 +26,11 @@ interface Listing {
 
 const history = (groups: Groups, ...words: string[]) =>
   runClient(['history', ...words, '--endpoints', groups.endpoints(1).join()]);
-const listing = async (groups: Groups, ...words: string[]) =>
-  JSON.parse((await history(groups, ...words, '--json')).stdout) as Listing;
+async function listing(groups: Groups, ...words: string[]) {
+  const { exitCode, stdout, stderr } = await history(groups, ...words, '--json');
+  expect(exitCode, stdout + stderr).to.equal(0);
+  return JSON.parse(stdout) as Listing;
+}
 const briefly = ({ changes }: Listing) =>
   changes.map(({ kind, key, keys, bytes }) => `${kind} ${key} ${keys} ${bytes}`);
 

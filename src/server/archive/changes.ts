@@ -1,4 +1,5 @@
 import { toBinaryString } from '../../runtime/bytes.js';
+import { hasCode } from '../../runtime/errors.js';
 import { changesIn, recordsThrough } from './frames.js';
 import type { Stretch } from './histories.js';
 import type { FrameTime, Segment } from './segment.js';
@@ -62,11 +63,17 @@ export class ArchivedChanges {
       const first = firstRevisionOf(segment);
       if (Math.max(first, next) > Math.min(segment.through, toRevision)) continue;
       if (first > next) await onGap({ fromRevision: next, toRevision: first - 1 });
-      for await (const { body } of recordsThrough([segment]))
-        for (const { key, value, version, modRevision: revision } of changesIn(body))
-          if (revision >= next && revision <= toRevision)
-            onChange({ key: toBinaryString(key), revision, version, valueBytes: value.length });
-      next = segment.through + 1;
+      next = Math.max(first, next);
+      try {
+        for await (const { body } of recordsThrough([segment]))
+          for (const { key, value, version, modRevision: revision } of changesIn(body))
+            if (revision >= next && revision <= toRevision)
+              onChange({ key: toBinaryString(key), revision, version, valueBytes: value.length });
+        next = segment.through + 1;
+      } catch (error) {
+        // A running replica can have deleted the file since it was listed. Other files or the cluster may have its revisions.
+        if (!hasCode(error, 'ENOENT')) throw error;
+      }
     }
     if (next <= toRevision) await onGap({ fromRevision: next, toRevision });
   }

@@ -7,6 +7,7 @@ import { saveAsEtcd } from '../../../src/etcd-data/save.js';
 import { realClock } from '../../../src/nodejs/clock.js';
 import { Appender } from '../../../src/server/archive/appender.js';
 import { Archive, type Target } from '../../../src/server/archive/archive.js';
+import { ArchivedChanges } from '../../../src/server/archive/changes.js';
 import { FileNames, listFiles, ownerOf, pathOf, suffixes } from '../../../src/server/archive/names.js';
 import { encodeRecord } from '../../../src/server/archive/records.js';
 import { realHost } from '../../../src/server/backup-host.js';
@@ -142,6 +143,28 @@ describe('the files of an archive', () => {
       expect(await archive.spans()).to.have.length(1);
       expect([expired, archive.problems]).to.deep.equal([[], []]);
     });
+
+  it('have a gap in their changes where the retention has deleted a file since they were opened', async () => {
+    const paths: string[] = [];
+    for (const [afterRevision, ...revisions] of [
+      [5, 6, 7],
+      [6, 7, 8],
+    ]) {
+      await appender.close();
+      appender = appenderAfter(afterRevision!);
+      paths.push(pathOf(directory.path, owner, await appender.beginFile(), suffixes.revisions));
+      await appender.append(...frame(2000, revisions));
+    }
+    const changes = new ArchivedChanges((await Archive.open(directory.path)).stretches);
+    rmSync(paths[0]!);
+    const read: unknown[] = [];
+    await changes.read(
+      { fromRevision: 2, toRevision: 8 },
+      ({ revision }) => read.push(revision),
+      (gap) => Promise.resolve(void read.push(`${gap.fromRevision}-${gap.toRevision}`)),
+    );
+    expect(read).to.deep.equal([2, 3, 4, '5-5', '6-6', 7, 8]);
+  });
 
   it('are missed by `backup list` if all are deleted', async () => {
     for (const name of readdirSync(directory.path)) rmSync(join(directory.path, name));
