@@ -1,15 +1,29 @@
 import { basename } from 'node:path';
 import { printable } from '../../runtime/printable.js';
+import type { Archive } from '../../server/archive/archive.js';
 import { exitCodes, type ExitCode } from '../errors.js';
 import { alignColumns, joinLines } from '../layout.js';
 import { printResult, type Terminal } from '../terminal.js';
 import { historyLines } from './histories.js';
-import { openArchive } from './moment.js';
+import { openArchive, readAttemptsLimit } from './moment.js';
 import { formatTime, localZone } from './time.js';
 
 const isoOf = (timeMs: number): string => new Date(timeMs).toISOString();
 const wholeSeconds = (timeMs: number, round: (seconds: number) => number): number =>
   1000 * round(timeMs / 1000);
+
+/** Opens a directory, and verifies all its backups. @throws CommandFailure */
+async function openVerified(directory: string, onFile: (name: string) => void): Promise<Archive> {
+  for (let attempt = 1; ; attempt += 1) {
+    const archive = await openArchive(directory);
+    let hasBackup = false;
+    for (const { path } of archive.backups) {
+      onFile(basename(path));
+      if (await archive.verified(path)) hasBackup = true;
+    }
+    if (hasBackup || attempt === readAttemptsLimit || !(await archive.isOutdated())) return archive;
+  }
+}
 
 /** @throws CommandFailure */
 export async function listCommand(
@@ -17,10 +31,11 @@ export async function listCommand(
   flags: { readonly json?: boolean },
   terminal: Terminal,
 ): Promise<ExitCode> {
-  const archive = await openArchive(directory);
+  const archive = await openVerified(directory, (name) => {
+    if (!flags.json) terminal.progress(`checking ${name}`);
+  });
   const backups = [];
   for (const { path, timeMs } of archive.backups) {
-    if (!flags.json) terminal.progress(`checking ${basename(path)}`);
     const saved = await archive.verified(path);
     if (saved !== undefined)
       backups.push({

@@ -11,6 +11,9 @@ import { fileFailure, requireDirectory } from '../snapshot/commands.js';
 import { historyNeeded, namedHistory } from './histories.js';
 import { formatTime, localZone } from './time.js';
 
+/** A check begins again if a replica replaces the backup that it reads, but runs at most this often. */
+export const readAttemptsLimit = 3;
+
 /** @throws CommandFailure */
 export async function openArchive(directory: string): Promise<Archive> {
   await requireDirectory(directory);
@@ -53,6 +56,8 @@ export async function findMoment(
     throw fileFailure(error, directory);
   });
   if (moment !== undefined) return moment;
+  if (await archive.isOutdated())
+    throw storageFailure(`files in ${directory} were deleted while they were read; run the command again`);
   const wanted =
     'revision' in target ? `revision ${target.revision}` : `${formatTime(target.timeMs)} (${localZone()})`;
   const nearest =

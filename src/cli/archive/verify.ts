@@ -2,6 +2,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Command } from 'commander';
+import type { Archive } from '../../server/archive/archive.js';
 import { LatestStates } from '../../server/archive/latest.js';
 import { call, type ClientFlags } from '../client.js';
 import { CommandFailure, storageFailure, type ExitCode } from '../errors.js';
@@ -11,7 +12,7 @@ import { exists, fileFailure, withProgress, type ShowProgress } from '../snapsho
 import type { Terminal } from '../terminal.js';
 import { hasReason, liveStates } from './key-states.js';
 import { chooseHistory, isLive, liveHistory, type LiveHistory } from './live-history.js';
-import { openArchive } from './moment.js';
+import { openArchive, readAttemptsLimit } from './moment.js';
 import { presentRevision } from './present.js';
 import { Rehearsal } from './rehearsal.js';
 import { printVerification, type Verdict, type Verification } from './verify-report.js';
@@ -24,6 +25,8 @@ interface VerifyFlags extends ClientFlags {
 interface Context {
   readonly flags: VerifyFlags;
   readonly terminal: Terminal;
+  /** Undefined if the backup is compared with no cluster. */
+  readonly live: LiveHistory | undefined;
   readonly rehearsal: Rehearsal;
   readonly show: ShowProgress;
 }
@@ -31,7 +34,7 @@ interface Context {
 const allKeys = { prefix: '' };
 
 /** @throws CommandFailure unless all keys can be read */
-async function contactCluster({ flags, terminal }: Context): Promise<LiveHistory> {
+async function contactCluster(flags: VerifyFlags, terminal: Terminal): Promise<LiveHistory> {
   await presentRevision([allKeys], flags, terminal);
   return liveHistory(flags, terminal);
 }
@@ -54,14 +57,10 @@ const readCluster = (
     }
   });
 
-async function verify(directory: string, comparesLive: boolean, context: Context): Promise<Verification> {
-  const { flags, rehearsal, show } = context;
-  const live = comparesLive ? await contactCluster(context) : undefined;
-
-  show('checking the files');
-  const checkStartMs = performance.now();
-  const archive = await openArchive(directory);
-  const { problems } = archive;
+/** @param checkStartMs when the opening of the archive began */
+async function verify(archive: Archive, checkStartMs: number, context: Context): Promise<Verification> {
+  const { flags, live, rehearsal, show } = context;
+  const { directory, problems } = archive;
   const states = await LatestStates.in(archive);
   const history = states.histories.length === 0 ? undefined : chooseHistory(states, flags.history, live);
   const latest = history && (await states.find(history));
@@ -99,6 +98,31 @@ async function verify(directory: string, comparesLive: boolean, context: Context
   };
 }
 
+/** Each attempt has a scratch directory of its own. */
+async function verifyLatest(
+  directory: string,
+  scratchDir: string,
+  context: Omit<Context, 'rehearsal'>,
+): Promise<Verification> {
+  const { interrupted } = context.terminal;
+  for (let attempt = 1; ; attempt += 1) {
+    const scratch = await mkdtemp(join(scratchDir, 'synod-verify-'));
+    const rehearsal = new Rehearsal(scratch, interrupted);
+    let archive: Archive | undefined;
+    try {
+      context.show('checking the files');
+      const checkStartMs = performance.now();
+      archive = await openArchive(directory);
+      return await verify(archive, checkStartMs, { ...context, rehearsal });
+    } catch (error) {
+      if (interrupted.aborted || attempt === readAttemptsLimit || !(await archive?.isOutdated())) throw error;
+    } finally {
+      await rehearsal.close();
+      await rm(scratch, { recursive: true, force: true });
+    }
+  }
+}
+
 /** @throws CommandFailure */
 export async function verifyCommand(
   directory: string,
@@ -110,13 +134,10 @@ export async function verifyCommand(
   if (!(await exists(directory))) throw storageFailure(`${directory}: no such directory`);
   const comparesLive = command.getOptionValueSource('endpoints') !== 'default';
   const { scratchDir = tmpdir() } = flags;
-  const scratch = await mkdtemp(join(scratchDir, 'synod-verify-')).catch((error: unknown) => {
-    throw fileFailure(error, scratchDir);
-  });
-  const rehearsal = new Rehearsal(scratch, terminal.interrupted);
   try {
+    const live = comparesLive ? await contactCluster(flags, terminal) : undefined;
     const result = await withProgress(flags, terminal, (show) =>
-      verify(directory, comparesLive, { flags, terminal, rehearsal, show }),
+      verifyLatest(directory, scratchDir, { flags, terminal, live, show }),
     );
     return printVerification(result, flags, terminal);
   } catch (error) {
@@ -124,8 +145,5 @@ export async function verifyCommand(
     if (terminal.interrupted.aborted)
       throw new CommandFailure({ kind: 'no-verdict', message: 'interrupted; nothing was verified' });
     throw fileFailure(error, scratchDir);
-  } finally {
-    await rehearsal.close();
-    await rm(scratch, { recursive: true, force: true });
   }
 }

@@ -70,7 +70,9 @@ export async function restoreCommand(
   if (flags.json) return exitCodes.done;
   if (archived) for (const note of completionNotes(file, flags, archived)) terminal.note(note);
   terminal.note(target.next(clusterId));
-  const advice = groupAdvice(await savedGroups(archived ? [archived.moment.file.path] : paths), flags.group);
+  // A replica can have deleted the backup by now. The restore is complete without the advice.
+  const groups = await savedGroups(archived ? [archived.moment.file.path] : paths).catch(() => []);
+  const advice = groupAdvice(groups, flags.group);
   if (advice !== undefined) terminal.note(advice);
   return exitCodes.done;
 }

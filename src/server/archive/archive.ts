@@ -153,6 +153,12 @@ export class Archive {
     return Math.max(0, ...this.stretches.map(endOf));
   }
 
+  /** Whether files have been deleted since it was opened, as a replica does after each backup. */
+  async isOutdated(): Promise<boolean> {
+    const names = new Set(await this.files.readdir(this.directory).catch(() => []));
+    return [...this.backups, ...this.stretches.flat()].some(({ path }) => !names.has(basename(path)));
+  }
+
   /** Returns undefined unless revisions continue the backup. After a rollback, the id in its header is that of another history. */
   historyOfBackup(path: string): ArchivedHistory | undefined {
     return this.histories.find(({ stretches }) =>
