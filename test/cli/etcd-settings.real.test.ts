@@ -53,6 +53,15 @@ describe('the settings of synod etcd', () => {
       expect(JSON.stringify(config)).to.equal(JSON.stringify(expected));
   });
 
+  it('must be Unicode, unlike the comments of their file', async () => {
+    const file = join(directory.path, 'latin1.yaml');
+    await writeFile(file, 'data-dir: data # dätä', 'latin1');
+    expect(await configFrom(`--config-file ${file}`)).to.include({ dataDirectory: 'data' });
+    await writeFile(file, 'data-dir: dätä', 'latin1');
+    const { message } = await rejection(configFrom(`--config-file ${file}`), CommandFailure);
+    expect(message).to.include('data-dir: the text is not valid Unicode');
+  });
+
   for (const [line, message] of [
     ['--discovery-srv example.com', '--initial-cluster'],
     ['--nmae a', 'unknown flag --nmae'],

@@ -2,7 +2,7 @@ import { readFile } from 'node:fs/promises';
 import { parse } from 'yaml';
 import { z } from 'zod';
 import { errorMessage } from '../../runtime/errors.js';
-import { decodeText } from '../../runtime/text.js';
+import { decodeText, notUnicode } from '../../runtime/text.js';
 import { wrongUsage } from '../errors.js';
 import { describeSystemError } from '../format.js';
 import { isKnown, isOff, isSwitch, mappedFlags, refusedFlags, replacementOf } from './flag-table.js';
@@ -136,6 +136,8 @@ async function fromFile(path: string): Promise<Settings> {
       flagAt(key),
       key.endsWith('notify-interval') && /^[\d.]+(e\+?\d+)?$/.test(text) ? `${Number(text)}ns` : text,
     ]);
+  for (const [name, text] of entries)
+    if (isKnown(name) && !text.isWellFormed()) throw wrongUsage(`${path}: ${name}: ${notUnicode}`);
   const unknown = entries.map(([name]) => name).filter((name) => !isKnown(name));
   if (unknown.includes('client-cert-allowed-cn'))
     throw wrongUsage(`${path}: allowed-cn is not supported for clients; enable authentication instead`);
