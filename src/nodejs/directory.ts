@@ -1,4 +1,4 @@
-import { mkdir, open, readdir, rm } from 'node:fs/promises';
+import { mkdir, open, readdir, rm, unlink } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { errorMessage } from '../runtime/errors.js';
 import type { Disk } from '../storage/disk.js';
@@ -57,6 +57,8 @@ const etcdProbe = '.touch';
 
 /** Keeps etcd from starting on `memberDirectory`, where it would ignore Synod's files and serve an empty store. */
 export async function excludeEtcd(memberDirectory: string): Promise<void> {
+  // A killed etcd can have left its file. This does not remove a folder.
+  await unlink(join(memberDirectory, etcdProbe)).catch(() => undefined);
   // The folder usually exists. If the disk has no room for it, the replica must start nevertheless.
   await mkdir(join(memberDirectory, etcdProbe), { mode: directoryMode }).catch(() => undefined);
 }

@@ -18,6 +18,7 @@ export type LogEvent =
   | 'address-space-low'
   | 'memory-low'
   | 'files-beside-member'
+  | 'etcd-data-ignored'
   | 'files-moved'
   | 'files-not-moved'
   | 'new-cluster-forced'

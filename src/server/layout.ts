@@ -40,6 +40,8 @@ const isReplicaFile = (name: string): boolean =>
     name,
   );
 
+const isEtcdFolder = (name: string): boolean => name === 'snap' || name === 'wal';
+
 /** A missing directory has no names. @throws UnusableDirectory */
 async function namesIn(directory: string): Promise<string[]> {
   try {
@@ -79,12 +81,12 @@ export async function findFiles(dataDirectory: string, layout: Layout): Promise<
   const top = await namesIn(dataDirectory);
   if (!top.includes(memberFolder)) return dataDirectory;
   const below = await namesIn(member);
-  const hasEtcdData = layout === 'etcd' && (below.includes('snap') || below.includes('wal'));
+  const hasEtcdData = layout === 'etcd' && below.some(isEtcdFolder);
   // etcd ignores the files of Synod and starts without keys, so an import would replace the data by an empty store.
   if (hasEtcdData && [...top, ...below].includes(identityFile))
     throw new DirectoryMismatch(
-      `${dataDirectory} holds the data of both Synod and etcd, probably because etcd was started on it. ` +
-        `To use Synod's data, move snap and wal out of ${member}`,
+      `${dataDirectory} holds the data of both Synod and etcd, because one was started on the directory of the other. ` +
+        `To use Synod's data, move snap and wal out of ${member}. To use etcd's, restore its snap/db into a new directory`,
     );
   if (hasEtcdData)
     throw new DirectoryMismatch(
@@ -192,6 +194,11 @@ export class ReplicaFiles {
   /** Whether the files belong below `member/`, and are not there yet. */
   get awaitsMove(): boolean {
     return this.#movable !== undefined;
+  }
+
+  /** Whether the data directory has files of etcd too, which only the layout `plain` tolerates. */
+  async hasEtcdData(): Promise<boolean> {
+    return (await namesIn(join(this.dataDirectory, memberFolder))).some(isEtcdFolder);
   }
 
   async release(): Promise<void> {

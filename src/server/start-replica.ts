@@ -82,6 +82,12 @@ export async function runReplica(config: ReplicaConfig): Promise<VotingReplica> 
   };
   try {
     warnOfLowMemory(logger);
+    if (await storage.files?.hasEtcdData())
+      logger.warn(
+        'etcd-data-ignored',
+        'member/ has data of etcd, which this replica does not serve; see `synod migrate`',
+        { dataDirectory },
+      );
     const diskBytes = await checkStateFiles(storage, config.quotaBytes, logger);
     const engine = engineNamed(storage.engine);
     const opened = await engine.openReplica(settingsOf(config, node, { ...storage, diskBytes }), (peer) =>

@@ -115,6 +115,19 @@ describe('the place of the files in a data directory', () => {
     expect(await read(await start(), 'key')).to.equal('value');
   });
 
+  it('is the top for `serve`, which warns that it ignores the data of etcd', async () => {
+    await mkdir(join(data, 'member', 'wal'), { recursive: true });
+    await start({}, { layout: 'plain' });
+    expect(events).to.include('etcd-data-ignored');
+  });
+
+  it('excludes etcd even if a killed etcd has left its probe', async () => {
+    await mkdir(join(data, 'member'), { recursive: true });
+    await writeFile(join(data, 'member', '.touch'), '');
+    await start();
+    expect(names(data, 'member', '.touch')).to.deep.equal([]);
+  });
+
   it('is member/ for a new member, where `serve` and a reader find them, and the lock holds', async () => {
     await mkdir(data);
     await writeFile(join(data, 'config'), '');
