@@ -166,13 +166,20 @@ describe('reads of other groups, at replicas with a heap of 256 MiB', function (
       counts.created += Number(created);
       counts.events += events.length;
     });
-    const untilAll = (name: keyof typeof counts) =>
-      until(name, hangLimitMs, () => broken !== undefined || counts[name] === 700 || undefined);
+    // The 700 MB take about a minute of CPU time, so the limit for a hang applies to each part.
+    async function untilAll(name: keyof typeof counts) {
+      for (let count = 100; count <= 700; count += 100)
+        await until(
+          `${count} ${name}`,
+          hangLimitMs,
+          () => broken !== undefined || counts[name] >= count || undefined,
+        );
+    }
     for (const _ of numbers(700)) stream.write(watchOf(largeKey(0), ''));
     await untilAll('created');
     await clients[1]!.put(put(largeKey(0), value));
     await untilAll('events');
-    expect(broken).to.equal(undefined);
+    expect([broken, counts]).to.deep.equal([undefined, { created: 700, events: 700 }]);
     stream.cancel();
   });
 
