@@ -107,8 +107,11 @@ export class KeyValueApi {
       isRange: true,
       respond: (view, revision) => {
         const version = view.get(key, revision);
-        if (version !== undefined && valueBytesOf(version) > copiedValueLimitBytes)
+        if (version !== undefined && valueBytesOf(version) > copiedValueLimitBytes) {
+          // This read verifies the checksum. Once the response has begun, no status could send the client to another replica.
+          version.copyValue?.(Buffer.allocUnsafe(valueBytesOf(version)), 0);
           return this.range(requestFor(oneKey(key))).respond(view, revision);
+        }
         return encodeKey(this.#headers.encodedAt(revision), version);
       },
     };
