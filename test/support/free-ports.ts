@@ -5,6 +5,9 @@ import { pagePortOffset, peerPortOffset } from '../../src/server/addresses.js';
 const attemptLimit = 200;
 /** Ports of one reservation. Its first port is the lock. */
 const blockSize = 10;
+/** All processes share 1,000 blocks, and a worker of mocha runs many files. */
+const reservationsLimit = 150;
+const locks: Server[] = [];
 
 /** Resolves with undefined if the port is in use. */
 const listenAt = (port: number): Promise<Server | undefined> =>
@@ -25,14 +28,16 @@ const randomBlock = (): number =>
   10_000 + 2 * peerPortOffset * randomInt(100) + blockSize * randomInt(peerPortOffset / blockSize);
 
 /**
- * Reserves up to 9 consecutive ports of 127.0.0.1, with their ports for peers and the page, until this process ends. Tests in other
- * processes cannot take them before a server has started, or while it is down.
+ * Reserves up to 9 consecutive ports of 127.0.0.1, with their ports for peers and the page, until `reservationsLimit` later
+ * reservations have displaced them. Tests in other processes cannot take them before a server has started, or while it is down.
  */
 export async function freePorts(count: number): Promise<number[]> {
   if (count >= blockSize) throw new RangeError(`a block has no ${count} ports`);
   for (let attempt = 0; attempt < attemptLimit; attempt += 1) {
     const lock = randomBlock();
-    if ((await listenAt(lock)) === undefined) continue;
+    const server = await listenAt(lock);
+    if (server === undefined) continue;
+    if (locks.push(server) > reservationsLimit) locks.shift()?.close();
     const first = lock + 1;
     const ports = Array.from({ length: count }, (_, index) => first + index);
     const free = await Promise.all(

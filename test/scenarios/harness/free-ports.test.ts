@@ -11,4 +11,8 @@ describe('free ports', () => {
     }
     expect(new Set(all).size).to.equal(all.length);
   });
+
+  it('last for more calls than there are blocks', async () => {
+    for (let call = 0; call < 1100; call += 1) expect(await freePorts(1)).to.have.length(1);
+  });
 });
