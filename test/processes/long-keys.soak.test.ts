@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { puts, range, remove, txn } from '../api/etcd/etcd-client.js';
+import { EtcdClient, puts, range, remove, txn } from '../api/etcd/etcd-client.js';
 import { hangLimitMs } from '../support/run-settings.js';
 import { flaggedCluster, type FlaggedCluster } from './flagged-cluster.js';
 
@@ -7,9 +7,11 @@ const numbers = (length: number) => Array.from({ length }, (_, index) => index);
 const majority = [1, 2];
 
 describe('long keys and large leases, at replicas with a heap of 256 MiB', function () {
-  this.timeout(5 * hangLimitMs);
+  this.timeout(10 * hangLimitMs);
   let cluster: FlaggedCluster;
-  const client = () => cluster.client(1);
+  /** A defragmentation after the deletion takes each replica about a minute of CPU time, which exceeds the usual deadline. */
+  let patient: EtcdClient | undefined;
+  const client = () => patient ?? cluster.client(1);
   const count = async () => Number((await client().range(range('k', 'l', { countOnly: true }))).count);
 
   async function fill(keyCount: number, keysPerWrite: number, keyOf: (index: number) => string) {
@@ -22,6 +24,7 @@ describe('long keys and large leases, at replicas with a heap of 256 MiB', funct
     }
     await cluster.kill(majority);
     await cluster.start(majority);
+    patient = new EtcdClient(cluster.addresses[0]!, {}, 5 * hangLimitMs);
   }
 
   beforeEach(async () => {
@@ -29,7 +32,11 @@ describe('long keys and large leases, at replicas with a heap of 256 MiB', funct
     await cluster.start();
     await cluster.kill([3]);
   });
-  afterEach(() => cluster.close());
+  afterEach(async () => {
+    patient?.close();
+    patient = undefined;
+    await cluster.close();
+  });
 
   for (const [name, keyCount, keysPerWrite, keyOf] of [
     ['differ in their last bytes', 220, 1, (index: number) => String(1000 + index).padStart(1_400_000, 'k')],
