@@ -73,21 +73,22 @@ describe('the receiver of the rows of a state file', () => {
     await expectIntact(pair);
   });
 
-  const flips: [problem: string, prefix: string, offset: number][] = [
+  const flips: [problem: string, prefix: string, offset: number, bit?: number][] = [
     ['a record has a wrong hash', 'v', 100],
     ['a record has a wrong link', `r${addressOf(4)}`, 64],
     ['its index does not match a record', 'ka', 13],
     ['a lease lacks a key', 'l', 0],
     ['a chunk has wrong counters', 'c', 46],
     ['its sizes are wrong', 'e', 78],
+    ['a deletion has an invalid position', 'p', 23, 7],
   ];
-  for (const [problem, prefix, offset] of flips)
+  for (const [problem, prefix, offset, bit] of flips)
     it(`keeps its own state if ${problem}`, async () => {
       const pair = await filled();
       const names = pair.disk.fileNames();
       pair.files.damaged.add(() => expect.fail('the replica would stop'));
       const [key, value] = rowsIn(pair).find(([name]) => name.startsWith(prefix))!;
-      expect(await outcomeOf(receive(pair, (batch) => batch.put(key, flipped(value, offset))))).to.equal(
+      expect(await outcomeOf(receive(pair, (batch) => batch.put(key, flipped(value, offset, bit))))).to.equal(
         problem,
       );
       expect(pair.disk.fileNames()).to.deep.equal(names);
@@ -103,6 +104,13 @@ describe('the receiver of the rows of a state file', () => {
       for (const [key, value] of rowsIn(other)) if (/^[kr]/.test(key)) batch.put(key, value);
     });
     expect(await outcomeOf(mixed)).to.equal('its records do not match the digest');
+  });
+
+  it('rejects a page that precedes all deletions', async () => {
+    const pair = await filled();
+    const [, page] = rowsIn(pair).findLast(([name]) => name.startsWith('p'))!;
+    const stray = receive(pair, (batch) => batch.put(`p${addressOf(2, 1)}`, page));
+    expect(await outcomeOf(stray)).to.equal('a page belongs to no deletion');
   });
 
   it('rejects a key that no table can store', async () => {

@@ -106,10 +106,19 @@ class FileCheck extends StoreTally {
     const { table, counts, deletions } = this.stored;
     const expected = new TableBatch();
     for (const span of counts?.spans ?? []) putSpan(expected, span);
+    let deletionRows = 0;
     for (const deletion of deletions) {
+      const { record, nextIndex } = deletion;
+      this.#require(Number.isSafeInteger(nextIndex) && nextIndex >= 0, 'a deletion has an invalid position');
       putDeletion(expected, deletion);
-      yield* putPages(expected, deletion.record);
+      yield* putPages(expected, record);
+      deletionRows += 1 + record.pages.length;
     }
+    for (const [, row] of rowsOf(this.stored, sections.deletions, after(sections.deletions))) {
+      deletionRows -= 1;
+      yield row.length;
+    }
+    this.#require(deletionRows === 0, 'a page belongs to no deletion');
     for (const part of expected.parts()) {
       forEachChange(part, (keyStart, keyEnd, valueEnd = 0) => {
         const row = table.get(part.toString('latin1', keyStart, keyEnd));
