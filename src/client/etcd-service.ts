@@ -16,16 +16,35 @@ import {
 } from './store-service.js';
 import { atLastEvent, watchInFragments } from './watch-service.js';
 
+/** Whether a member can respond from its own state: to a serializable range, or with the members that it knows. */
+const isLocalRead = (request: unknown): boolean =>
+  request instanceof Object &&
+  (('serializable' in request && request.serializable === true) ||
+    ('linearizable' in request && request.linearizable === false));
+
 /** A member without a leader then rejects a write, which can be retried, instead of holding it until its outcome is unknown. */
-export const requireLeader: Interceptor = (options, nextCall) =>
-  new InterceptingCall(nextCall(options), {
+export const requireLeader: Interceptor = (options, nextCall) => {
+  // The metadata depends on the first request, so it waits for that.
+  let begin: ((request: unknown) => void) | undefined;
+  return new InterceptingCall(nextCall(options), {
     start: (metadata, listener, next) => {
-      // Calls share their metadata.
-      const own = metadata.clone();
-      own.set('hasleader', 'true');
-      next(own, listener);
+      begin = (request): void => {
+        begin = undefined;
+        // Calls share their metadata.
+        const own = metadata.clone();
+        if (!isLocalRead(request)) own.set('hasleader', 'true');
+        next(own, listener);
+      };
+    },
+    sendMessage: (request: unknown, next) => {
+      begin?.(request);
+      next(request);
     },
   });
+};
+
+/** etcd does not fragment events that are ready before it has confirmed their watch. That is a race, so another watch rarely fails too. */
+const unfragmentedRetriesLimit = 5;
 
 export const isConnected = (channel: Client): boolean =>
   channel.getChannel().getConnectivityState(false) === connectivityState.READY;
@@ -58,10 +77,23 @@ export function etcdServer(channel: Client, logsIn: boolean): EtcdServer {
     const message = errorMessage(cause);
     return logsIn && needsLogin(message) ? notExecuted(message) : fromEtcdError(cause);
   });
+  let unfragmentedRetries = 0;
   const openWatch: OpenWatch = async function* (request, signal) {
-    for await (const response of watchInFragments(transport)(request, signal)) {
-      if (logsIn && needsLogin(response.cancelReason)) throw notExecuted(response.cancelReason);
-      yield withOwnRevision(response);
+    try {
+      for await (const response of watchInFragments(transport)(request, signal)) {
+        if (logsIn && needsLogin(response.cancelReason)) throw notExecuted(response.cancelReason);
+        if (response.events.length > 0) unfragmentedRetries = 0;
+        yield withOwnRevision(response);
+      }
+    } catch (error) {
+      const message = errorMessage(error);
+      if (
+        !message.startsWith('Received message larger than max') ||
+        unfragmentedRetries >= unfragmentedRetriesLimit
+      )
+        throw error;
+      unfragmentedRetries += 1;
+      throw notExecuted(message);
     }
   };
   const { execute, store } = new EtcdOperations(storeOver(transport, openWatch), realClock);
