@@ -13,7 +13,8 @@ function startTimer(ms: number, callback: () => void, keepsProcessRunning = true
         : setTimeout(callback, leftMs);
     if (!keepsProcessRunning) handle.unref();
   };
-  wait(ms);
+  // Newer versions of Node.js print a warning for a negative delay.
+  wait(Math.max(0, ms));
   return { cancel: () => clearTimeout(handle) };
 }
 

@@ -85,6 +85,15 @@ describe('realClock', () => {
     }
   });
 
+  it('sleeps until a past time without a warning', async () => {
+    const warnings: Error[] = [];
+    const record = (warning: Error) => warnings.push(warning);
+    process.on('warning', record);
+    await realClock.sleep(-1);
+    process.off('warning', record);
+    expect(warnings).to.deep.equal([]);
+  });
+
   it('never fires a cancelled timer and accepts a second cancel', async () => {
     let fired = 0;
     const timer = realClock.timer(1, () => (fired += 1));

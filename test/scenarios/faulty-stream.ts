@@ -73,10 +73,13 @@ class Lane {
   }
 
   #wait(ms: number): void {
-    this.#timer = setTimeout(() => {
-      this.#timer = undefined;
-      this.move();
-    }, Math.ceil(ms));
+    this.#timer = setTimeout(
+      () => {
+        this.#timer = undefined;
+        this.move();
+      },
+      Math.max(0, Math.ceil(ms)),
+    );
   }
 
   #deliver(frame: Buffer): void {
