@@ -94,7 +94,12 @@ export class KeyValueApi {
   /** A long response is encoded in parts, because it would block the event loop and need much memory. */
   range(request: RangeRequest): ReadTask<EncodedReply> {
     checkRange(request);
-    return this.#rangeTask(request, (reply) => encodeRange(reply, new TimeSlices(this.clock)));
+    return this.#rangeTask(request, (reply) => {
+      const version = request.rangeEnd.length === 0 && !reply.keysOnly ? reply.versions[0] : undefined;
+      // This read verifies the checksum. Once the response has begun, no status could send the client to another replica.
+      version?.copyValue?.(Buffer.allocUnsafe(valueBytesOf(version)), 0);
+      return encodeRange(reply, new TimeSlices(this.clock));
+    });
   }
 
   /** As `range`, for a request that has only a key. */
@@ -107,11 +112,8 @@ export class KeyValueApi {
       isRange: true,
       respond: (view, revision) => {
         const version = view.get(key, revision);
-        if (version !== undefined && valueBytesOf(version) > copiedValueLimitBytes) {
-          // This read verifies the checksum. Once the response has begun, no status could send the client to another replica.
-          version.copyValue?.(Buffer.allocUnsafe(valueBytesOf(version)), 0);
+        if (version !== undefined && valueBytesOf(version) > copiedValueLimitBytes)
           return this.range(requestFor(oneKey(key))).respond(view, revision);
-        }
         return encodeKey(this.#headers.encodedAt(revision), version);
       },
     };
