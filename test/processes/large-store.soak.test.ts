@@ -51,7 +51,9 @@ describe('a cluster with more data than heap', () => {
     await cluster.client(1).range(range('any'));
     for (let number = 0; number < count; number += 1)
       await cluster.client(1).put(put(keyOf(number), valueOf(number)));
-    await cluster.start([3]);
+    // A restart deletes the backlogs, from which the replica could otherwise catch up without a snapshot.
+    await cluster.kill([1, 2]);
+    await cluster.start();
     await until(
       'the snapshot is installed',
       hangLimitMs,
