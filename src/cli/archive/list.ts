@@ -16,12 +16,12 @@ const wholeSeconds = (timeMs: number, round: (seconds: number) => number): numbe
 async function openVerified(directory: string, onFile: (name: string) => void): Promise<Archive> {
   for (let attempt = 1; ; attempt += 1) {
     const archive = await openArchive(directory);
-    let hasBackup = false;
+    let isComplete = true;
     for (const { path } of archive.backups) {
       onFile(basename(path));
-      if (await archive.verified(path)) hasBackup = true;
+      if ((await archive.verified(path)) === undefined) isComplete = false;
     }
-    if (hasBackup || attempt === readAttemptsLimit || !(await archive.isOutdated())) return archive;
+    if (isComplete || attempt === readAttemptsLimit || !(await archive.isOutdated())) return archive;
   }
 }
 

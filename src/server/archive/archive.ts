@@ -155,7 +155,9 @@ export class Archive {
 
   /** Whether files have been deleted since it was opened, as a replica does after each backup. */
   async isOutdated(): Promise<boolean> {
-    const names = new Set(await this.files.readdir(this.directory).catch(() => []));
+    const listed = await this.files.readdir(this.directory).catch(() => undefined);
+    if (listed === undefined) return false;
+    const names = new Set(listed);
     return [...this.backups, ...this.stretches.flat()].some(({ path }) => !names.has(basename(path)));
   }
 
