@@ -79,7 +79,7 @@ describe('the instructions for a first client', function () {
         join(folder, 'hello.mjs'),
         await codeBlock('docs/reference/clerk.md', 'Example', cluster.endpoints),
       );
-      expect(await shell('node hello.mjs', folder)).to.equal('hello, world\n');
+      expect(await shell('node hello.mjs', folder)).to.equal('hello, world\nblue\n');
       expect(await shell('node_modules/.bin/synod --version', folder)).to.equal(`${version}\n`);
     },
   );
