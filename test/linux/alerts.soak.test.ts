@@ -227,6 +227,16 @@ describe('The shipped alerts, with Prometheus and real causes', function () {
     },
   );
 
+  fires(['PrefixQuotaAlmostReached'], 'a prefix has all the keys that its quota allows', async () => {
+    const [member] = await startCluster(1);
+    await synod(member, 'quota set team/ --keys 10');
+    const cause = async () => {
+      for (let count = 0; count < 10; count += 1)
+        expect(await write(member, `team/${count}`)).to.equal('no error');
+    };
+    return { clusters: [[member]], cause };
+  });
+
   fires(['DiskAlmostFull', 'DiskFull'], 'another program fills the disk', async () => {
     const mount = join(directory, 'disk');
     mkdirSync(mount);
