@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { totalmem } from 'node:os';
-import { getHeapStatistics, setFlagsFromString } from 'node:v8';
+import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { freeMemoryAbove, freeMemoryWhenIdle } from './memory-pressure.js';
 
 /** Of the usable heap. This makes 70 % of the memory of a container. */
@@ -21,6 +21,12 @@ function oldSpaceFlagBytes(): number {
   const flags = [process.env['NODE_OPTIONS'] ?? '', ...process.execArgv].join(' ');
   const mebibytes = [...flags.matchAll(/--max[-_]old[-_]space[-_]size=(\d+)/g)].at(-1)?.[1];
   return Number(mebibytes) * 2 ** 20 || Infinity;
+}
+
+/** The heap size at which this process would exit now. Room that the young generation does not use is of no help to the old one. */
+export function heapLimitBytes(): number {
+  const young = getHeapSpaceStatistics().find((space) => space.space_name === 'new_space');
+  return Math.min(getHeapStatistics().heap_size_limit, oldSpaceFlagBytes() + (young?.space_size ?? 0));
 }
 
 /** The heap that this process can fill. Half of the machine or container is left to buffers and to the garbage collector. */

@@ -1,4 +1,5 @@
 import { getHeapStatistics } from 'node:v8';
+import { heapLimitBytes } from '../../nodejs/memory.js';
 import { AggregatorRegistry } from 'prom-client';
 import type { Space } from '../../replica/service-backend.js';
 import type { PeerStatus, ReplicaStatus } from '../../replica/status.js';
@@ -283,7 +284,7 @@ function processMetrics({ id, engine, clusterId, stateVersion }: ReplicaStatus):
     gauge(
       'nodejs_heap_size_limit_bytes',
       'Heap size limit; the process exits if it is exceeded.',
-      heap.heap_size_limit,
+      heapLimitBytes(),
     ),
     counter(
       'nodejs_eventloop_active_seconds_total',
