@@ -43,9 +43,6 @@ export const requireLeader: Interceptor = (options, nextCall) => {
   });
 };
 
-/** etcd does not fragment events that are ready before it has confirmed their watch. That is a race, so another watch rarely fails too. */
-const unfragmentedRetriesLimit = 5;
-
 export const isConnected = (channel: Client): boolean =>
   channel.getChannel().getConnectivityState(false) === connectivityState.READY;
 
@@ -77,23 +74,10 @@ export function etcdServer(channel: Client, logsIn: boolean): EtcdServer {
     const message = errorMessage(cause);
     return logsIn && needsLogin(message) ? notExecuted(message) : fromEtcdError(cause);
   });
-  let unfragmentedRetries = 0;
   const openWatch: OpenWatch = async function* (request, signal) {
-    try {
-      for await (const response of watchInFragments(transport)(request, signal)) {
-        if (logsIn && needsLogin(response.cancelReason)) throw notExecuted(response.cancelReason);
-        if (response.events.length > 0) unfragmentedRetries = 0;
-        yield withOwnRevision(response);
-      }
-    } catch (error) {
-      const message = errorMessage(error);
-      if (
-        !message.startsWith('Received message larger than max') ||
-        unfragmentedRetries >= unfragmentedRetriesLimit
-      )
-        throw error;
-      unfragmentedRetries += 1;
-      throw notExecuted(message);
+    for await (const response of watchInFragments(transport)(request, signal)) {
+      if (logsIn && needsLogin(response.cancelReason)) throw notExecuted(response.cancelReason);
+      yield withOwnRevision(response);
     }
   };
   const { execute, store } = new EtcdOperations(storeOver(transport, openWatch), realClock);

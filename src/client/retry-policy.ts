@@ -59,13 +59,18 @@ export function retryDecision({ code, reason, retryAfterMs, leader }: CallError)
   }
 }
 
+/** Only its message distinguishes this error of grpc-js from the limits of a replica. */
+export const isResponseTooLarge = (error: unknown): boolean =>
+  error instanceof Error && error.message.startsWith('Received message larger than max');
+
 /**
  * Whether the request may have run despite a final error: it took etcd over its quota, a proxy has failed, the response was too large,
  * or the stream was reset with ENHANCE_YOUR_CALM.
  */
-export const canFollowExecution = ({ code, reason, message }: CallError): boolean =>
-  (code === 'UNKNOWN' && (reason === 'QUOTA_EXCEEDED' || reason === 'UNKNOWN')) ||
-  /^(Received message larger than max|Bandwidth exhausted)/.test(message);
+export const canFollowExecution = (error: CallError): boolean =>
+  (error.code === 'UNKNOWN' && (error.reason === 'QUOTA_EXCEEDED' || error.reason === 'UNKNOWN')) ||
+  isResponseTooLarge(error) ||
+  error.message.startsWith('Bandwidth exhausted');
 
 const firstBackoffMs = 20;
 const backoffLimitMs = 200;

@@ -9,7 +9,7 @@ import { ClerkError } from './errors.js';
 import { KeyPrefix } from './key-prefix.js';
 import { Lease } from './lease.js';
 import { sessionExpired, type CallLimits, type RetryLoop } from './retry-loop.js';
-import { backoffMs, retryDecision } from './retry-policy.js';
+import { backoffMs, isResponseTooLarge, retryDecision } from './retry-policy.js';
 import type {
   Bytes,
   Change,
@@ -283,6 +283,7 @@ export class StoreClient {
     const cursor = selector.startCall();
     let { fromRevision } = options;
     let mayOpen = true;
+    let unfragmentedRetries = 0;
     const isOver = () => either.aborted || !mayOpen;
     const onOpen = async (replica: StorePosition) => {
       await cluster.admit(replica);
@@ -296,6 +297,7 @@ export class StoreClient {
           if (store === undefined) throw notOffered();
           for await (const watched of store.watch({ keys: sent, fromRevision }, { signal: either, onOpen })) {
             cursor.onAnswer();
+            if (watched.changes.length > 0) unfragmentedRetries = 0;
             cluster.advance(watched.revision);
             fromRevision = watched.revision + 1;
             yield this.#prefix?.changes(watched) ?? watched;
@@ -304,6 +306,10 @@ export class StoreClient {
           if (isAborted(either)) return;
           if (cause instanceof ClerkError) throw cause;
           const error = toCallError(cause);
+          if (isResponseTooLarge(error) && unfragmentedRetries < unfragmentedRetriesLimit) {
+            unfragmentedRetries += 1;
+            continue;
+          }
           const decision = retryDecision(error);
           if (!('executed' in decision)) throw refused(error, selector);
           await clock.sleep(await cursor.onFailure(decision), either);
@@ -329,9 +335,8 @@ const isInFuture = (error: unknown): boolean =>
 const refused = ({ message, reason }: CallError, { failures }: EndpointSelector): ClerkError =>
   new ClerkError({ kind: 'refused', message, outcome: 'not-executed', reason, failures: failures.all });
 
-/** Only its message distinguishes this error of grpc-js from the limits of a replica. */
-const isResponseTooLarge = (error: unknown): boolean =>
-  error instanceof ClerkError && error.message.startsWith('Received message larger than max');
+/** etcd does not fragment events that are ready before it has confirmed their watch. That is a race, so the next stream rarely fails too. */
+const unfragmentedRetriesLimit = 5;
 
 /** After a page below this size, a list that had to shorten its pages lengthens them again. */
 const smallPageBytes = 1024 * 1024;

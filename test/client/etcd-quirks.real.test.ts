@@ -74,8 +74,10 @@ describe('a clerk at a member of etcd', () => {
     expect(await firstChange()).to.equal('put');
   });
 
-  it('ends a watch whose response is always too long', async () => {
+  it('ends a watch whose response is always too long, and still resumes another', async () => {
     unfragmentedCount = Infinity;
     expect((await rejection(firstChange(), ClerkError)).message).to.include('larger than max');
+    unfragmentedCount = 1;
+    expect(await firstChange()).to.equal('put');
   });
 });
