@@ -1,11 +1,13 @@
 import { expect } from 'chai';
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { rm } from 'node:fs/promises';
+import { copyFile, rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { version } from '../../src/server/defaults.js';
 import { hangLimitMs } from '../support/run-settings.js';
 import { until } from '../support/until.js';
+import { temporaryDirectory } from './temporary-directory.js';
 
 const sockets = ['/tmp/viewservice-socket', '/tmp/pbserver-1', '/tmp/pbserver-2'];
 
@@ -73,5 +75,20 @@ describe('the quick start', () => {
   it('runs ./synod from any folder', async () => {
     const { stdout } = await promisify(execFile)('../synod', ['--version'], { cwd: 'docs' });
     expect(stdout.trim()).to.equal(version);
+  });
+
+  it('builds once for commands that start together in a new checkout', async () => {
+    const directory = await temporaryDirectory();
+    try {
+      const command = join(directory.path, 'synod');
+      await copyFile('synod', command);
+      // The first mkdir fails in a second build.
+      const recipe = 'mkdir build && sleep 0.3 && mkdir -p build/src/cli && touch build/src/cli/main.js $@';
+      await writeFile(join(directory.path, 'Makefile'), `build: build/.built\nbuild/.built:\n\t${recipe}\n`);
+      const results = await Promise.allSettled([1, 2, 3].map(() => promisify(execFile)(command)));
+      expect(results.filter(({ status }) => status === 'rejected')).to.deep.equal([]);
+    } finally {
+      await directory.remove();
+    }
   });
 });
