@@ -96,8 +96,8 @@ export class KeyValueApi {
     checkRange(request);
     return this.#rangeTask(request, (reply) => {
       const version = request.rangeEnd.length === 0 && !reply.keysOnly ? reply.versions[0] : undefined;
-      // This read verifies the checksum. Once the response has begun, no status could send the client to another replica.
-      version?.copyValue?.(Buffer.allocUnsafe(valueBytesOf(version)), 0);
+      // Once the response has begun, no status could send the client to another replica.
+      version?.verifyValue?.();
       return encodeRange(reply, new TimeSlices(this.clock));
     });
   }

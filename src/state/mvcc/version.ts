@@ -55,6 +55,8 @@ export interface Version extends Hash64 {
   readonly valueBytes?: number | undefined;
   /** Present with `valueBytes`. Writes the value without making a string of it. */
   copyValue?(target: Buffer, offset: number): void;
+  /** Throws what a read of the value from disk would throw, without copying it. */
+  verifyValue?(): void;
   /** Hash state of the value, as in `HashedBytes`. */
   readonly valueFirst: number;
   readonly valueSecond: number;

@@ -48,6 +48,10 @@ export class InheritedVersion implements Version {
     this.#holder().copyValue(target, offset);
   }
 
+  verifyValue(): void {
+    this.#holder().verifyValue();
+  }
+
   /** Until this change is committed, only changes that keep the value lie between it and the newest stored version. */
   #holder(): StoredVersion {
     const newest = this.#stored.index.get(this.key);

@@ -199,6 +199,12 @@ export class StoredVersion implements Version, Place {
     if (rowBytes > 0) target.set(this.#source.longRow(this, rowBytes), offset);
   }
 
+  verifyValue(): void {
+    const record = this.#record();
+    const rowBytes = this.valueBytes - (record.length - valueStartIn(record));
+    if (rowBytes > 0) this.#source.longRow(this, rowBytes);
+  }
+
   get valueFirst(): number {
     return this.#record().readInt32LE(at.valueFirst);
   }
