@@ -299,6 +299,19 @@ export const readMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'client/retry-policy.js',
+        find: "case 'DEADLINE_EXCEEDED':",
+        replace: "case 'DEADLINE_EXCEEDED': return { kind: 'next-replica', executed: 'no' };",
+      },
+    ],
+  },
+  {
+    name: 'reset-means-not-executed',
+    rule: 'client: a call that was cancelled or reset may have been executed',
+    engine,
+    detectedBy: 'client/retry-policy',
+    edits: [
+      {
+        file: 'client/retry-policy.js',
         find: "return { kind: 'next-replica', executed: 'unknown' };",
         replace: "return { kind: 'next-replica', executed: 'no' };",
       },
