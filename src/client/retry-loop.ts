@@ -181,8 +181,11 @@ export class RetryLoop {
       if (isAborted(signal)) throw this.incompleteCallError('aborted', call.executed);
       if (clock.now() >= deadlineMs) throw this.incompleteCallError('timed-out', call.executed);
       const waitMs = wait instanceof Promise ? await this.#inTime(wait, call) : wait;
-      await clock.sleep(Math.min(waitMs, deadlineMs - clock.now()), signal);
+      const leftMs = deadlineMs - clock.now();
+      await clock.sleep(Math.min(waitMs, leftMs), signal);
       if (isAborted(signal)) throw this.incompleteCallError('aborted', call.executed);
+      // An attempt without time for its response would only make the outcome unknown.
+      if (waitMs >= leftMs) throw this.incompleteCallError('timed-out', call.executed);
       const next = cursor.connection();
       const connection = next instanceof Promise ? await this.#inTime(next, call) : next;
       try {

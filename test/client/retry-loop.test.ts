@@ -176,6 +176,17 @@ describe('limits of a call', () => {
     ]);
   });
 
+  it('send nothing after a wait that lasts until the deadline', async () => {
+    const { clerk, first, finish } = clerkFixture(1);
+    first.answer = () => {
+      first.answer = () => 'silence';
+      return callError({ code: 'RESOURCE_EXHAUSTED', reason: 'QUEUE_FULL', retryAfterMs: 5000 });
+    };
+    const error = await rejection(finish(clerk.put('k', 'v', { timeoutMs: 300 })), ClerkError);
+    expect(error).to.include({ kind: 'timed-out', outcome: 'not-executed' });
+    expect(first.count('operation')).to.equal(1);
+  });
+
   it('shorten the last attempt, whose outcome is unknown', async () => {
     const { clerk, first, pass } = clerkFixture(1);
     first.answer = () => 'silence';
