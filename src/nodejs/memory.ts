@@ -19,8 +19,10 @@ export const memoryLimitBytes = (): number => Math.min(totalmem(), process.const
 /** V8 reports its limit with the young generation, which holds no lasting data and can be larger than a small old one. */
 function oldSpaceFlagBytes(): number {
   const flags = [process.env['NODE_OPTIONS'] ?? '', ...process.execArgv].join(' ');
-  const mebibytes = [...flags.matchAll(/--max[-_]old[-_]space[-_]size=(\d+)/g)].at(-1)?.[1];
-  return Number(mebibytes) * 2 ** 20 || Infinity;
+  const last = (flag: RegExp): number => Number([...flags.replaceAll('_', '-').matchAll(flag)].at(-1)?.[1]);
+  const percent = last(/--max-old-space-size-percentage[= ]"?([\d.]+)/g);
+  const mebibytes = last(/--max-old-space-size="?(\d+)/g);
+  return percent > 0 ? (percent / 100) * memoryLimitBytes() : mebibytes * 2 ** 20 || Infinity;
 }
 
 /** The heap size at which this process would exit now. Room that the young generation does not use is of no help to the old one. */
