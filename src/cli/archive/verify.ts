@@ -2,6 +2,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Command } from 'commander';
+import { errorMessage } from '../../runtime/errors.js';
 import type { Archive } from '../../server/archive/archive.js';
 import { LatestStates } from '../../server/archive/latest.js';
 import { call, type ClientFlags } from '../client.js';
@@ -115,7 +116,11 @@ async function verifyLatest(
       archive = await openArchive(directory);
       return await verify(archive, checkStartMs, { ...context, rehearsal });
     } catch (error) {
-      if (interrupted.aborted || attempt === readAttemptsLimit || !(await archive?.isOutdated())) throw error;
+      if (interrupted.aborted || !(await archive?.isOutdated())) throw error;
+      if (attempt === readAttemptsLimit)
+        throw storageFailure(
+          `${errorMessage(error)}; files in ${directory} were deleted during each of ${attempt} attempts, so raise --backup-keep or verify a copy`,
+        );
     } finally {
       await rehearsal.close();
       await rm(scratch, { recursive: true, force: true });
