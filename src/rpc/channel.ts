@@ -26,8 +26,11 @@ const timeoutLimitMs = 99_999_998 * 3_600_000;
 const deadlineIn = (timeoutMs: number): number =>
   timeoutMs > timeoutLimitMs ? Infinity : Date.now() + timeoutMs;
 
-/** Largest message that clients and replicas accept. It has room for the largest command. */
+/** Largest message that a replica accepts. It has room for the largest command. */
 export const receiveLimitBytes = 12 * 1024 * 1024;
+
+/** An event cannot be fragmented, and has both the new and the previous value, each of up to 10 MiB. */
+export const responseLimitBytes = 21 * 1024 * 1024;
 
 /**
  * Disables retries in the channel, because only the caller can decide whether a retry is safe. Each channel has its own
@@ -43,7 +46,7 @@ const channelOptions: ChannelOptions = {
   'grpc.keepalive_time_ms': connectionLimits.pingMs,
   // With the default of 64 KiB, a follower receives less in a round trip than a busy leader appends.
   'grpc-node.flow_control_window': 4 * 1024 * 1024,
-  'grpc.max_receive_message_length': receiveLimitBytes,
+  'grpc.max_receive_message_length': responseLimitBytes,
   'grpc.max_send_message_length': receiveLimitBytes,
 };
 

@@ -10,7 +10,7 @@ import {
 } from '../../gen/etcdserverpb/rpc.js';
 import { KeyValue } from '../../gen/mvccpb/kv.js';
 import { Clerk, ClerkError } from '../../src/client/index.js';
-import { receiveLimitBytes } from '../../src/rpc/channel.js';
+import { responseLimitBytes } from '../../src/rpc/channel.js';
 import { rejection } from '../support/rejection.js';
 import { hangLimitMs } from '../support/run-settings.js';
 
@@ -34,7 +34,7 @@ describe('a clerk at a member of etcd', () => {
 
   const watch: handleBidiStreamingCall<unknown, WatchResponse> = (call) => {
     const response = { ...WatchResponse.decode(noBytes), header };
-    const value = Buffer.alloc(unfragmentedCount-- > 0 ? receiveLimitBytes : 1);
+    const value = Buffer.alloc(unfragmentedCount-- > 0 ? responseLimitBytes : 1);
     const kv = { ...KeyValue.decode(noBytes), key: Buffer.from('key'), value, modRevision: 2n, version: 1n };
     call.write({ ...response, created: true });
     call.write({ ...response, events: [{ type: 0, kv, prevKv: undefined }] });

@@ -61,6 +61,24 @@ for (const engine of enginesFor('large requests')) {
       }
     });
 
+    it('lets a clerk list the largest values, and watch one replace another', async () => {
+      const clerk = new Clerk({ endpoints: cluster.addresses, timeoutMs: hangLimitMs });
+      try {
+        const listed: string[] = [];
+        for await (const { key } of clerk.list({ prefix: 'large/' })) listed.push(key);
+        expect(listed).to.deep.equal([...values.keys()]);
+        const changes = await clerk.watch('large/0');
+        const value = values.get('large/0')!;
+        await cluster.client(1).put(put('large/0', value));
+        expect(await changes.next()).to.nested.include({
+          'value.entry.bytes.length': value.length,
+          'value.previous.bytes.length': value.length,
+        });
+      } finally {
+        await clerk.close();
+      }
+    });
+
     it('keeps values that are larger than a segment through an absence and a crash', async () => {
       await cluster.kill([3]);
       await cluster.client(1).range(range('any'));

@@ -118,8 +118,8 @@ describe('Keys, files and text of the command', () => {
 
     it('prints more large values than one response holds', async () => {
       const value = 'x'.repeat(1_000_000);
-      const entries = Array.from({ length: 14 }, (_, index) => ({ key: `k${10 + index}`, value }));
-      expect((await importing(jsonLines(entries))).stdout).to.equal('14\n');
+      const entries = Array.from({ length: 23 }, (_, index) => ({ key: `k${10 + index}`, value }));
+      expect((await importing(jsonLines(entries))).stdout).to.equal('23\n');
       expect((await output('export')) === jsonLines(entries)).to.equal(true);
     });
 

@@ -113,7 +113,7 @@ export function describeCalls(cluster: ProductCluster): void {
 
   it('watches a revision that is larger than one message', async () => {
     const clerk = cluster.clerk();
-    for (const index of numbers(13)) await clerk.put(`wide/${index}`, Buffer.alloc(2 ** 20));
+    for (const index of numbers(22)) await clerk.put(`wide/${index}`, Buffer.alloc(2 ** 20));
     const changes = await clerk.watch({ prefix: 'wide/' });
     await clerk.delete({ prefix: 'wide/' });
     await clerk.put('wide/end', '');
@@ -122,13 +122,13 @@ export function describeCalls(cluster: ProductCluster): void {
       if (kind === 'put') break;
       sizes.push(previous?.bytes.length);
     }
-    expect(sizes).to.deep.equal(numbers(13).map(() => 2 ** 20));
+    expect(sizes).to.deep.equal(numbers(22).map(() => 2 ** 20));
   });
 
   itWhenExhaustive('watches a history that is larger than one message', async () => {
     const clerk = cluster.clerk();
     const fromRevision = (await revisionOf(clerk)) + 1;
-    for (const index of numbers(14)) await clerk.put('large', String(index).padEnd(600_000));
+    for (const index of numbers(14)) await clerk.put('large', String(index).padEnd(1_000_000));
     await clerk.delete('large');
     expect((await valuesOf(await clerk.watch('large', { fromRevision }))).map(Number)).to.deep.equal(
       numbers(14),
