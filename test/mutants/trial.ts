@@ -19,6 +19,8 @@ export interface Trial {
 const seedLimitMs = 120_000;
 /** Simulations create many errors and short-lived objects. */
 const simulationFlags = ['--stack-trace-limit=4', '--min-semi-space-size=64', '--max-semi-space-size=64'];
+/** One seed is over before optimized code pays for its compilation. Test files expect `gc`, as under mocha. */
+const singleSeedFlags = ['--stack-trace-limit=4', '--no-turbo-inlining', '--expose-gc'];
 const subject = fileURLToPath(new URL('./subject.js', import.meta.url));
 
 /**
@@ -32,8 +34,7 @@ export function runTrial(task: Task): Promise<Trial> {
     const env = { ...process.env, SYNOD_EXHAUSTIVE: '', SYNOD_SEED: String(task.firstSeed) };
     const child = fork(subject, {
       env,
-      // One seed is over before optimized code pays for its compilation.
-      execArgv: task.seedLimit === 1 ? ['--stack-trace-limit=4', '--no-turbo-inlining'] : simulationFlags,
+      execArgv: task.seedLimit === 1 ? singleSeedFlags : simulationFlags,
       stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
     });
     let seeds = 0;
