@@ -2,10 +2,12 @@ import io.grpc.CallOptions;
 import io.grpc.Channel;
 import io.grpc.ClientCall;
 import io.grpc.ClientInterceptor;
+import io.grpc.ForwardingClientCall.SimpleForwardingClientCall;
 import io.grpc.ForwardingClientCallListener.SimpleForwardingClientCallListener;
 import io.grpc.Metadata;
 import io.grpc.MethodDescriptor;
 import io.grpc.Status;
+import java.nio.channels.ClosedChannelException;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
@@ -16,9 +18,27 @@ final class RepeatWrites implements ClientInterceptor {
       Metadata.Key.of("synod-request-id", Metadata.ASCII_STRING_MARSHALLER);
   private static final int ATTEMPTS = 100;
 
+  /** grpc-java sometimes reports a lost connection as UNKNOWN, after which jetcd would end a watch instead of resuming it. */
+  private static <Q, R> ClientCall<Q, R> resumable(ClientCall<Q, R> stream) {
+    return new SimpleForwardingClientCall<>(stream) {
+      @Override
+      public void start(Listener<R> listener, Metadata headers) {
+        super.start(
+            new SimpleForwardingClientCallListener<>(listener) {
+              @Override
+              public void onClose(Status status, Metadata trailers) {
+                boolean isLost = status.getCause() instanceof ClosedChannelException;
+                super.onClose(isLost ? Status.UNAVAILABLE.withDescription(status.getDescription()) : status, trailers);
+              }
+            },
+            headers);
+      }
+    };
+  }
+
   @Override
   public <Q, R> ClientCall<Q, R> interceptCall(MethodDescriptor<Q, R> method, CallOptions options, Channel next) {
-    if (method.getType() != MethodDescriptor.MethodType.UNARY) return next.newCall(method, options);
+    if (method.getType() != MethodDescriptor.MethodType.UNARY) return resumable(next.newCall(method, options));
     return new ClientCall<>() {
       private final String id = UUID.randomUUID().toString();
       private Listener<R> listener;

@@ -27,11 +27,12 @@ public final class Client {
     var store = client.getKVClient();
     ByteSequence key = bytes(prefix + "-counter");
     List<String> seen = Collections.synchronizedList(new ArrayList<>());
+    List<Throwable> watchErrors = Collections.synchronizedList(new ArrayList<>());
     // The call returns before the watch has begun.
     long revision = store.get(key).get().getHeader().getRevision();
     client.getWatchClient().watch(key, WatchOption.builder().withRevision(revision + 1).build(), response -> {
       for (WatchEvent event : response.getEvents()) seen.add(event.getKeyValue().getValue().toString(UTF_8));
-    });
+    }, watchErrors::add);
     // Works only if each write runs once.
     int last = 0;
     for (long end = System.nanoTime() + TimeUnit.SECONDS.toNanos(seconds); System.nanoTime() < end; ) {
@@ -42,7 +43,7 @@ public final class Client {
     }
     for (int waited = 0; waited < 1200 && seen.size() < last; waited += 1) Thread.sleep(100);
     List<String> expected = IntStream.rangeClosed(1, last).mapToObj(String::valueOf).toList();
-    check(seen.equals(expected), "events of " + last + " writes: " + seen);
+    check(seen.equals(expected), "events of " + last + " writes: " + seen + "; errors of the watch: " + watchErrors);
 
     long lease = client.getLeaseClient().grant(600).get().getID();
     store.put(bytes(prefix + "/leased"), bytes("x"), PutOption.builder().withLeaseId(lease).build()).get();
