@@ -1,6 +1,5 @@
 import { join } from 'node:path';
 import { temporaryDirectory } from '../processes/temporary-directory.js';
-import { partOf } from '../scenarios/report.js';
 import { isExhaustive, seed } from '../support/run-settings.js';
 import { readClusterFixture } from './cluster-fixture.js';
 import { votingEngines } from './fixture.js';
@@ -10,7 +9,7 @@ import { current } from './software.js';
 
 /** The short form of `make compat`, which needs no git history. */
 describe('a killed cluster with a state of many chunks', () => {
-  const formats = isExhaustive ? allFormats : partOf('release', releasedFormats);
+  const formats = isExhaustive ? allFormats : releasedFormats;
   for (const [index, format] of formats.entries()) {
     const engines = votingEngines.filter((_, at) => isExhaustive || at === (seed + index) % 2);
     for (const engine of engines) {
