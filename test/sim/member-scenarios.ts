@@ -43,6 +43,10 @@ export async function withLearners(
 export const idOn = (cluster: SimulatedCluster, machine: number) =>
   machine <= 3 ? replicaId(machine) : cluster.replica(machine).registry.me;
 
+/** A learner has not caught up yet, or the replica has not met a majority yet. In both cases, nothing was changed. */
+const isTransient = (error: unknown): boolean =>
+  error instanceof CallError && ['MEMBERS_NOT_READY', 'NOT_PROPOSED'].includes(error.reason ?? '');
+
 /** Asks the replica on a machine until it accepts the change. */
 export async function change(
   cluster: SimulatedCluster,
@@ -56,7 +60,7 @@ export async function change(
     try {
       return await cluster.run(cluster.replica(at).memberOperations.begin(request, never));
     } catch (error) {
-      if (!(error instanceof CallError) || attempt === 50) throw error;
+      if (!isTransient(error) || attempt === 50) throw error;
       await cluster.pass(200);
     }
   }
