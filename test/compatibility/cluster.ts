@@ -5,9 +5,10 @@ import { peerAddressOf } from '../../src/server/addresses.js';
 import type { EndpointStatus, ReachableStatus } from '../../src/status/report.js';
 import { runCommandLine } from '../cli/fake-terminal.js';
 import { freePorts } from '../support/free-ports.js';
+import type { TestProcess } from '../support/process.js';
 import { hangLimitMs } from '../support/run-settings.js';
 import { until } from '../support/until.js';
-import type { Software, SynodProcess } from './software.js';
+import type { Software } from './software.js';
 
 const founders = [1, 2, 3];
 /** A few MiB are enough for snapshots and truncations with these limits. */
@@ -17,7 +18,7 @@ export const shortLog = ['--log-limit-slots', '64', '--log-limit-bytes', '2MiB']
 export class MixedCluster {
   /** The current voters. Those beyond the founders have joined. */
   ids: readonly number[] = founders;
-  readonly #running = new Map<number, SynodProcess>();
+  readonly #running = new Map<number, TestProcess>();
 
   private constructor(
     readonly engine: string,
@@ -45,7 +46,7 @@ export class MixedCluster {
     return / (\S+)\n/.exec(this.processOf(id).stdout)![1]!;
   }
 
-  processOf(id: number): SynodProcess {
+  processOf(id: number): TestProcess {
     return this.#running.get(id)!;
   }
 

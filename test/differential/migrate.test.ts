@@ -10,9 +10,10 @@ import { parseAddress } from '../../src/rpc/address.js';
 import { CallError } from '../../src/rpc/call-error.js';
 import { duplexCall, openQuietChannel } from '../../src/rpc/channel.js';
 import { failure, put, range, remove } from '../api/etcd/etcd-client.js';
-import { killCommands, RunningCommand } from '../processes/command.js';
+import { RunningCommand } from '../processes/command.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
-import { etcdMembers, stopDaemons, type EtcdMembers } from '../support/etcd-members.js';
+import { etcdMembers, type EtcdMembers } from '../support/etcd-members.js';
+import { stopProcesses } from '../support/process.js';
 import { rejection } from '../support/rejection.js';
 import { hangLimitMs } from '../support/run-settings.js';
 import { callAt, loggedIn, newUser, passwordOf } from '../support/users.js';
@@ -49,7 +50,7 @@ describe('synod migrate', () => {
   }
 
   afterEach(async () => {
-    await Promise.all([killCommands(), stopDaemons()]);
+    await stopProcesses();
     await directory.remove();
   });
 

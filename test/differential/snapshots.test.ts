@@ -7,7 +7,8 @@ import { put } from '../api/etcd/etcd-client.js';
 import { runCommandLine } from '../cli/fake-terminal.js';
 import { runCommand } from '../processes/command.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
-import { etcdMembers, programOf, runProgram, stopDaemons, type Product } from '../support/etcd-members.js';
+import { etcdMembers, programOf, runProgram, type Product } from '../support/etcd-members.js';
+import { stopProcesses } from '../support/process.js';
 import { loggedIn, passwordOf } from '../support/users.js';
 import { contentOf, fill } from './contents.js';
 import { etcdctl } from './servers.js';
@@ -45,7 +46,7 @@ describe('snapshots pass between etcd and Synod', () => {
     };
     await etcd.stop('SIGTERM');
   });
-  afterEach(stopDaemons);
+  afterEach(stopProcesses);
   after(() => directory.remove());
 
   it('there and back, with history, leases and users; only a backup of Synod is bumped by default', async () => {

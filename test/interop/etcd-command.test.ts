@@ -5,8 +5,9 @@ import { ClusterService } from '../../gen/etcdserverpb/rpc.js';
 import { etcdctl } from '../differential/servers.js';
 import { commandPath, runCommand } from '../processes/command.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
-import { Daemon, etcdMembers, programOf, runProgram, stopDaemons } from '../support/etcd-members.js';
+import { etcdMembers, programOf, runProgram } from '../support/etcd-members.js';
 import { freePorts } from '../support/free-ports.js';
+import { stopProcesses, TestProcess } from '../support/process.js';
 import { callAt } from '../support/users.js';
 
 describe('synod etcd', () => {
@@ -15,7 +16,7 @@ describe('synod etcd', () => {
 
   beforeEach(async () => (directory = await temporaryDirectory()));
   afterEach(async () => {
-    await stopDaemons();
+    await stopProcesses();
     await directory.remove();
   });
 
@@ -44,7 +45,7 @@ describe('synod etcd', () => {
       ],
       ...[`--listen-client-urls=${clients.join()}`, `--advertise-client-urls=${clients.join()}`],
     ];
-    const late = new Daemon([path('etcd'), ...flags], variables);
+    const late = new TestProcess([path('etcd'), ...flags], variables);
     await late.until('it is ready', async () => (await fetch(`${metrics}/readyz`)).ok);
     const members = async () =>
       (await callAt(cluster.address)(ClusterService.memberList, { linearizable: true })).members;
@@ -76,7 +77,10 @@ describe('synod etcd', () => {
     );
 
     await Promise.all([late.stop(), cluster.stop()]);
-    const again = new Daemon([path('etcd'), ...flags], { ...variables, ETCD_INITIAL_CLUSTER_STATE: 'new' });
+    const again = new TestProcess([path('etcd'), ...flags], {
+      ...variables,
+      ETCD_INITIAL_CLUSTER_STATE: 'new',
+    });
     await cluster.start([0]);
     await again.until('it serves', async () => (await fetch(`${metrics}/readyz`)).ok);
     expect(await etcdctl(clients[1]!, 'get k')).to.equal('k\nw\n');
@@ -90,7 +94,7 @@ describe('synod etcd', () => {
     const ports = await freePorts(4);
     const peerOf = (index: number) => `https://127.0.0.1:${ports[index]}`;
     const start = (index: number, ...flags: string[]) =>
-      new Daemon([
+      new TestProcess([
         ...[...programOf('synod', 'etcd'), `--name=${index}`, `--data-dir=${path(String(index))}`, ...flags],
         ...[
           `--initial-cluster=0=${peerOf(0)},1=${peerOf(1)}`,

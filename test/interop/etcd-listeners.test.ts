@@ -2,8 +2,9 @@ import { expect } from 'chai';
 import { KVService } from '../../gen/etcdserverpb/rpc.js';
 import { failure, put } from '../api/etcd/etcd-client.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
-import { Daemon, programOf, runProgram, stopDaemons, type Product } from '../support/etcd-members.js';
+import { programOf, runProgram, type Product } from '../support/etcd-members.js';
 import { freePorts } from '../support/free-ports.js';
+import { stopProcesses, TestProcess } from '../support/process.js';
 import { callAt } from '../support/users.js';
 
 /** The ways in which a client without credentials gets a successful response at an address. */
@@ -27,14 +28,14 @@ for (const product of ['etcd', 'synod'] satisfies Product[])
 
     beforeEach(async () => (directory = await temporaryDirectory()));
     afterEach(async () => {
-      await stopDaemons();
+      await stopProcesses();
       await directory.remove();
     });
 
     for (const hasGateway of [true, false])
       it(`keep gRPC and HTTP apart, ${hasGateway ? 'with' : 'without'} the gateway`, async () => {
         const [first, second, http, peer, metrics] = (await freePorts(5)).map((port) => `127.0.0.1:${port}`);
-        const member = new Daemon(
+        const member = new TestProcess(
           [
             ...programOf(product, 'etcd'),
             `--data-dir=${directory.path}`,

@@ -6,7 +6,8 @@ import { defaultRevisionBump } from '../../src/state/limits.js';
 import { range } from '../api/etcd/etcd-client.js';
 import { etcdctl } from '../differential/servers.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
-import { Daemon, etcdMembers, programOf, runProgram, stopDaemons } from '../support/etcd-members.js';
+import { etcdMembers, programOf, runProgram } from '../support/etcd-members.js';
+import { stopProcesses, TestProcess } from '../support/process.js';
 import { callAt } from '../support/users.js';
 
 describe("etcd's runbooks", () => {
@@ -15,7 +16,7 @@ describe("etcd's runbooks", () => {
 
   beforeEach(async () => (directory = await temporaryDirectory()));
   afterEach(async () => {
-    await stopDaemons();
+    await stopProcesses();
     await directory.remove();
   });
 
@@ -93,7 +94,7 @@ describe("etcd's runbooks", () => {
         name!,
         value!,
       ]);
-      const daemon = new Daemon(
+      const daemon = new TestProcess(
         [
           ...[...programOf('synod', 'etcd'), ...flags, `--data-dir=${cluster.directoryOf(index)}`],
           ...[`--listen-peer-urls=${peer}`, `--listen-client-urls=${client}`],

@@ -3,8 +3,8 @@ import { join } from 'node:path';
 import { peerAddressOf } from '../../src/server/addresses.js';
 import { killCommands, RunningCommand } from '../processes/command.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
-import { Daemon, stopDaemons } from '../support/etcd-members.js';
 import { freePorts } from '../support/free-ports.js';
+import { stopProcesses, TestProcess } from '../support/process.js';
 
 /** Prints each assignment after the id of its sender, as the kernel reports it. */
 const receiver = String.raw`
@@ -21,14 +21,14 @@ for _ in range(1000):
 /** `make deploy-test` has the same under a real systemd. */
 describe('a replica with NOTIFY_SOCKET', () => {
   let directory: TemporaryDirectory;
-  let systemd: Daemon;
+  let systemd: TestProcess;
   const path = (name: string) => join(directory.path, name);
   const hasSent = ({ pid }: RunningCommand, text: string) => systemd.output.includes(`\n${pid} ${text}`);
   const untilSent = (sender: RunningCommand, text: string) =>
     systemd.until(text, () => hasSent(sender, text));
 
   async function listen(socket: string): Promise<Record<string, string>> {
-    systemd = new Daemon(['python3', '-c', receiver, socket]);
+    systemd = new TestProcess(['python3', '-c', receiver, socket]);
     await systemd.until('it listens', () => systemd.output.includes('bound'));
     // As root, another program could send in the name of the replica.
     return { NOTIFY_SOCKET: socket, PATH: path('no-programs') };
@@ -37,7 +37,7 @@ describe('a replica with NOTIFY_SOCKET', () => {
   beforeEach(async () => (directory = await temporaryDirectory()));
   afterEach(async () => {
     await killCommands();
-    await stopDaemons();
+    await stopProcesses();
     await directory.remove();
   });
 

@@ -2,7 +2,6 @@ import { expect } from 'chai';
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
-import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { GetRequest } from '../../gen/synod/kv/v1/kv.js';
@@ -10,6 +9,7 @@ import { frameType, setting } from '../../src/grpc-server/frames.js';
 import { Clerk } from '../../src/index.js';
 import { frame, preface, settings, uint32, unaryRequest } from '../grpc-server/frame-client.js';
 import { freePorts } from '../support/free-ports.js';
+import { TestProcess } from '../support/process.js';
 import { hangLimitMs } from '../support/run-settings.js';
 import { until } from '../support/until.js';
 import { commandPath } from './command.js';
@@ -58,22 +58,14 @@ function askWithoutReading(port: number): Socket {
 }
 
 /** A process that keeps calls in progress. */
-class ManyCalls {
-  responseCount = 0;
-  readonly #child;
-
+class ManyCalls extends TestProcess {
   constructor(count: number, endpoints: readonly string[]) {
     const program = fileURLToPath(new URL('many-calls.js', import.meta.url));
-    this.#child = spawn(process.execPath, [program, String(count), ...endpoints]);
-    createInterface(this.#child.stdout).on('line', (line) => (this.responseCount = Number(line)));
+    super([process.execPath, program, String(count), ...endpoints]);
   }
 
-  async untilResponses(count: number): Promise<void> {
-    await until(`${count} responses`, hangLimitMs, () => this.responseCount >= count || undefined);
-  }
-
-  stop(): void {
-    this.#child.kill('SIGKILL');
+  untilResponses(count: number): Promise<void> {
+    return this.until(`${count} responses`, () => Number(this.stdout.split('\n').at(-2)) >= count);
   }
 }
 
@@ -110,7 +102,7 @@ async function greedily<Result>(ports: readonly number[], work: () => Promise<Re
     await load.untilResponses(1000);
     return await work();
   } finally {
-    load.stop();
+    await load.stop();
     for (const socket of sockets) socket.destroy();
   }
 }

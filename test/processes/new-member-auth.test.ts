@@ -2,8 +2,9 @@ import { expect } from 'chai';
 import { join } from 'node:path';
 import { ClusterService, KVService } from '../../gen/etcdserverpb/rpc.js';
 import { put } from '../api/etcd/etcd-client.js';
-import { Daemon, etcdMembers, programOf, stopDaemons } from '../support/etcd-members.js';
+import { etcdMembers, programOf } from '../support/etcd-members.js';
 import { freePorts } from '../support/free-ports.js';
+import { stopProcesses, TestProcess } from '../support/process.js';
 import { callAt, enableAuth, loggedIn, tokenOf } from '../support/users.js';
 import { temporaryDirectory, type TemporaryDirectory } from './temporary-directory.js';
 
@@ -27,7 +28,7 @@ describe('a new member of a cluster with Auth', () => {
   before(async () => (directory = await temporaryDirectory()));
   after(async () => {
     ended.abort();
-    await stopDaemons();
+    await stopProcesses();
     await directory.remove();
   });
 
@@ -38,7 +39,7 @@ describe('a new member of a cluster with Auth', () => {
     const root = await loggedIn(members.address, 'root');
     const [address, peer] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`) as [string, string];
     await root(ClusterService.memberAdd, { peerURLs: [`http://${peer}`], isLearner: true });
-    const member = new Daemon([
+    const member = new TestProcess([
       ...programOf('synod', 'etcd'),
       ...['--name=new', `--data-dir=${join(directory.path, 'new')}`, '--initial-cluster-state=existing'],
       `--initial-cluster=m0=${members.peers[0]},new=http://${peer}`,

@@ -2,9 +2,10 @@ import { expect } from 'chai';
 import { join } from 'node:path';
 import { EtcdClient } from '../api/etcd/etcd-client.js';
 import { forLoopback, TestAuthority } from '../support/certificates.js';
-import { Daemon, programOf, stopDaemons } from '../support/etcd-members.js';
+import { programOf } from '../support/etcd-members.js';
 import { variantsOfRun } from '../support/exhaustive.js';
 import { freePorts } from '../support/free-ports.js';
+import { stopProcesses, TestProcess } from '../support/process.js';
 import { temporaryDirectory, type TemporaryDirectory } from './temporary-directory.js';
 
 describe('The peer URLs of synod etcd', () => {
@@ -17,7 +18,7 @@ describe('The peer URLs of synod etcd', () => {
   });
   afterEach(async () => {
     for (const client of clients.splice(0)) client.close();
-    await stopDaemons();
+    await stopProcesses();
     await Promise.all([directory.remove(), authority.remove()]);
   });
 
@@ -29,7 +30,7 @@ describe('The peer URLs of synod etcd', () => {
 
   async function member(name: string) {
     const [address = '', peer = '', spare = ''] = (await freePorts(3)).map((port) => `127.0.0.1:${port}`);
-    let daemon: Daemon;
+    let daemon: TestProcess;
     let client: EtcdClient;
     const list = async () => (await client.memberList({ linearizable: true })).members;
     return {
@@ -37,7 +38,7 @@ describe('The peer URLs of synod etcd', () => {
       client: () => client,
       stop: () => daemon.stop(),
       async start(...flags: string[]) {
-        daemon = new Daemon([
+        daemon = new TestProcess([
           ...programOf('synod', 'etcd'),
           ...[`--name=${name}`, `--data-dir=${join(directory.path, name)}`, '--election-timeout=300'],
           ...[`--listen-client-urls=http://${address}`, `--advertise-client-urls=http://${address}`],

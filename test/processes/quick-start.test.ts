@@ -1,12 +1,10 @@
 import { expect } from 'chai';
-import { execFile, spawn } from 'node:child_process';
-import { once } from 'node:events';
+import { execFile } from 'node:child_process';
 import { copyFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { version } from '../../src/server/defaults.js';
-import { hangLimitMs } from '../support/run-settings.js';
-import { until } from '../support/until.js';
+import { TestProcess } from '../support/process.js';
 import { temporaryDirectory } from './temporary-directory.js';
 
 const sockets = ['/tmp/viewservice-socket', '/tmp/pbserver-1', '/tmp/pbserver-2'];
@@ -22,53 +20,24 @@ const testTheSystem = `
 ./pbc /tmp/viewservice-socket key1           # Get
 `;
 
-/** A shell that runs commands as they are typed. */
-class Shell {
-  stdout = '';
-  stderr = '';
-  readonly #child;
-
-  constructor(cwd: string) {
-    // A separate process group, so that the servers end with the shell.
-    this.#child = spawn('bash', ['-s'], { cwd, detached: true });
-    this.#child.stdout.on('data', (chunk: Buffer) => (this.stdout += chunk.toString()));
-    this.#child.stderr.on('data', (chunk: Buffer) => (this.stderr += chunk.toString()));
-  }
-
-  type(commands: string): void {
-    this.#child.stdin.write(commands);
-  }
-
-  async printed(pattern: RegExp): Promise<void> {
-    await until(`${pattern} is printed; so far: ${this.stdout}${this.stderr}`, hangLimitMs, () => {
-      return pattern.test(this.stdout) || undefined;
-    });
-  }
-
-  async end(): Promise<void> {
-    const closed = once(this.#child, 'close');
-    process.kill(-this.#child.pid!, 'SIGKILL');
-    await closed;
-  }
-}
-
 describe('the quick start', () => {
   const removeSockets = () => Promise.all(sockets.map((path) => rm(path, { force: true })));
   beforeEach(removeSockets);
   afterEach(removeSockets);
 
   it('runs the commands of the primary/backup lab as written, in build/bin', async () => {
-    const shell = new Shell('build/bin');
+    const shell = new TestProcess(['bash', '-s'], process.env, { directory: 'build/bin', ownGroup: true });
     try {
-      shell.type(startTheSystem);
-      await shell.printed(/^viewd pid \d+ unix:\/tmp\/viewservice-socket$/m);
-      await shell.printed(/^server pid \d+ unix:\/tmp\/pbserver-1$/m);
-      await shell.printed(/^server pid \d+ unix:\/tmp\/pbserver-2$/m);
-      shell.type(testTheSystem);
-      await shell.printed(/^value1$/m);
+      shell.write(startTheSystem);
+      await shell.printed('stdout', /^viewd pid \d+ unix:\/tmp\/viewservice-socket$/m);
+      await shell.printed('stdout', /^server pid \d+ unix:\/tmp\/pbserver-1$/m);
+      await shell.printed('stdout', /^server pid \d+ unix:\/tmp\/pbserver-2$/m);
+      shell.write(testTheSystem);
+      await shell.printed('stdout', /^value1$/m);
       expect(shell.stderr).not.to.match(/^synod: /m);
     } finally {
-      await shell.end();
+      shell.killGroup('SIGKILL');
+      await shell.exited;
     }
   });
 

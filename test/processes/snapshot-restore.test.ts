@@ -3,9 +3,10 @@ import { join } from 'node:path';
 import { peerPortOffset } from '../../src/server/addresses.js';
 import { itWhenExhaustive } from '../support/exhaustive.js';
 import { freePorts } from '../support/free-ports.js';
+import type { ExitedProcess } from '../support/process.js';
 import { hangLimitFlags, runClient } from '../support/run-client.js';
 import { isExhaustive } from '../support/run-settings.js';
-import { killCommands, runCommand, RunningCommand, type ExitedCommand } from './command.js';
+import { killCommands, runCommand, RunningCommand } from './command.js';
 import { devCluster } from './dev-cluster.js';
 import { temporaryDirectory, type TemporaryDirectory } from './temporary-directory.js';
 
@@ -22,7 +23,7 @@ describe('A cluster restored from a snapshot', () => {
   let directory: TemporaryDirectory;
   let file: string;
 
-  const succeeded = async (running: Promise<ExitedCommand>): Promise<ExitedCommand> => {
+  const succeeded = async (running: Promise<ExitedProcess>): Promise<ExitedProcess> => {
     const ended = await running;
     expect(ended.exit, ended.stderr).to.equal(0);
     return ended;

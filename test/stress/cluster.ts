@@ -92,13 +92,13 @@ export class Cluster {
     const command = `synod ${words.join(' ')}`;
     this.verdict.note(command);
     const child = this.launch(name, words);
-    const exit = await this.verdict.until(`${command} exits`, () => child.exited);
+    const { exit } = await this.verdict.until(`${command} exits`, () => child.exited);
     if (exit !== 0) this.verdict.fail(`${command} has exited with ${exit}`, child.lastLines());
     this.verdict.signal.throwIfAborted();
   }
 
   async killAll(): Promise<void> {
-    await Promise.all(this.#processes.map((child) => child.kill()));
+    await Promise.all(this.#processes.map((child) => child.stop()));
   }
 }
 

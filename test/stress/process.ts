@@ -1,51 +1,32 @@
-import { spawn, type ChildProcess } from 'node:child_process';
-import { closeSync, openSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { TestProcess } from '../support/process.js';
 import { heapBytes, mebibyte } from './draws.js';
 
 /** Linux reports CPU time in hundredths of a second. */
 const tickMs = 10;
 
 /** Runs `synod` of a built checkout with the small heap, and appends its output to a file. */
-export class SynodProcess {
-  /** Resolves with the exit code or the signal. */
-  readonly exited: Promise<number | string>;
+export class SynodProcess extends TestProcess {
   isKilled = false;
-  readonly #child: ChildProcess;
 
-  constructor(
-    checkout: string,
-    words: readonly string[],
-    private readonly logPath: string,
-  ) {
-    const log = openSync(logPath, 'a');
-    const memoryLog = openSync(logPath.replace(/log$/, 'memory'), 'a');
-    const program = [
-      '--import',
-      import.meta.resolve('./memory-log.js'),
-      join(checkout, 'build/src/cli/main.js'),
-    ];
-    this.#child = spawn(process.execPath, [...program, ...words], {
-      // Ctrl-C then reaches only the test, which ends the replicas without reporting their exit.
-      detached: true,
-      stdio: ['ignore', log, log, memoryLog],
-      env: { NODE_OPTIONS: `--max-old-space-size=${heapBytes / mebibyte}` },
-    });
-    closeSync(log);
-    closeSync(memoryLog);
-    this.exited = new Promise((resolve) =>
-      this.#child.once('exit', (code, signal) => resolve(code ?? String(signal))),
+  constructor(checkout: string, words: readonly string[], logPath: string) {
+    const node = [process.execPath, '--import', import.meta.resolve('./memory-log.js')];
+    super(
+      [...node, join(checkout, 'build/src/cli/main.js'), ...words],
+      { NODE_OPTIONS: `--max-old-space-size=${heapBytes / mebibyte}` },
+      // In its own group a replica gets no Ctrl-C, which the test would report as its failure.
+      { ownGroup: true, logPath, sideLogPath: logPath.replace(/log$/, 'memory') },
     );
   }
 
   get isRunning(): boolean {
-    return !this.isKilled && this.#child.exitCode === null && this.#child.signalCode === null;
+    return !this.isKilled && this.exit === undefined;
   }
 
-  async kill(): Promise<void> {
+  override stop(): Promise<void> {
     this.isKilled = true;
-    this.#child.kill('SIGKILL');
-    await this.exited;
+    return super.stop();
   }
 
   /** Resident memory without mapped files. Only for a running process. */
@@ -62,9 +43,7 @@ export class SynodProcess {
 
   /** Leaves out the native stack of an abort, which would displace its reason. */
   lastLines(): string {
-    const lines = readFileSync(this.logPath, 'utf8')
-      .split('\n')
-      .filter((line) => line !== '' && !/^ ?\d+: 0x/.test(line));
+    const lines = this.output.split('\n').filter((line) => line !== '' && !/^ ?\d+: 0x/.test(line));
     return lines
       .slice(-12)
       .map((line) => line.slice(0, 300))
@@ -72,7 +51,7 @@ export class SynodProcess {
   }
 
   #procFile(name: string): string {
-    const pid = String(this.#child.pid);
+    const pid = String(this.pid);
     return readFileSync(join('/proc', pid, 'task', pid, name), 'utf8');
   }
 }

@@ -47,7 +47,7 @@ export class Replica {
 
   async killAndRestart(downMs: number): Promise<void> {
     this.verdict.note(`killing ${this.name}`);
-    await this.process.kill();
+    await this.process.stop();
     await this.verdict.sleep(downMs);
     if (this.isLeaving) return;
     this.process = this.#start();
@@ -57,7 +57,7 @@ export class Replica {
   #start(): SynodProcess {
     const child = this.launch();
     this.verdict.supervise(monitor(this.name, child, this.connect(), this.verdict));
-    void child.exited.then((exit) => {
+    void child.exited.then(({ exit }) => {
       const isExpected = child.isKilled || (this.isLeaving && exit === removedExitCode);
       if (!isExpected) this.verdict.fail(`${this.name} has exited with ${exit}`, child.lastLines());
     });

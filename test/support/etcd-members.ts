@@ -1,9 +1,9 @@
-import { execFile, spawn, type ChildProcess } from 'node:child_process';
-import { once } from 'node:events';
+import { execFile } from 'node:child_process';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { commandPath } from '../processes/command.js';
 import { freePorts } from './free-ports.js';
+import { TestProcess } from './process.js';
 import { hangLimitMs } from './run-settings.js';
 import { until } from './until.js';
 
@@ -19,38 +19,6 @@ export const runProgram = async (
   env = process.env,
 ): Promise<string> => (await promisify(execFile)(program!, words, { env, maxBuffer: 2 ** 28 })).stdout;
 
-const running = new Set<Daemon>();
-
-/** A program that runs until it is stopped. */
-export class Daemon {
-  output = '';
-  readonly #child: ChildProcess;
-  readonly #closed: Promise<unknown>;
-
-  constructor([program, ...words]: readonly string[], environment: Record<string, string> = {}) {
-    this.#child = spawn(program!, words, { env: { PATH: process.env['PATH'], ...environment } });
-    for (const stream of [this.#child.stdout!, this.#child.stderr!])
-      stream.on('data', (chunk: Buffer) => (this.output += chunk.toString()));
-    this.#closed = once(this.#child, 'close').then(() => running.delete(this));
-    running.add(this);
-  }
-
-  /** Waits until `check` returns true without an error. */
-  async until(what: string, check: () => boolean | Promise<boolean>): Promise<void> {
-    await until(what, hangLimitMs, async () => {
-      if (!running.has(this)) throw new Error(`exited before ${what}: ${this.output.slice(-3000)}`);
-      return (await Promise.resolve(check()).catch(() => false)) || undefined;
-    });
-  }
-
-  async stop(signal: NodeJS.Signals = 'SIGKILL'): Promise<void> {
-    this.#child.kill(signal);
-    await this.#closed;
-  }
-}
-
-export const stopDaemons = () => Promise.all([...running].map((daemon) => daemon.stop()));
-
 /** A cluster of etcd or of Synod, from the same flags. */
 export async function etcdMembers(
   product: Product,
@@ -61,7 +29,7 @@ export async function etcdMembers(
   const all = (await freePorts(2 * count)).map((port) => `127.0.0.1:${port}`);
   const [addresses, peers] = [all.slice(0, count), all.slice(count).map((address) => `http://${address}`)];
   const indexes = [...addresses.keys()];
-  const daemons: Daemon[] = [];
+  const daemons: TestProcess[] = [];
   const directoryOf = (index: number) => join(parent, `m${index}`);
   const identity = (index: number) => [
     ...[
@@ -78,7 +46,7 @@ export async function etcdMembers(
     (await fetch(`http://${addresses[index]}${path}`)).text();
   const startOne = (index: number) => {
     const urls = ['listen', 'advertise'].map((use) => `--${use}-client-urls=http://${addresses[index]}`);
-    const daemon = new Daemon([
+    const daemon = new TestProcess([
       ...programOf(product, 'etcd'),
       ...identity(index),
       ...urls,

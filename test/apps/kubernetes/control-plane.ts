@@ -3,7 +3,8 @@ import { writeFile } from 'node:fs/promises';
 import { Agent, request } from 'node:https';
 import { join, resolve } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { Daemon, runProgram } from '../../support/etcd-members.js';
+import { runProgram } from '../../support/etcd-members.js';
+import { TestProcess } from '../../support/process.js';
 
 export const kube = (program: string): string => resolve('build/apps/kubernetes/bin', program);
 
@@ -47,7 +48,7 @@ export async function startApiServer(directory: string, etcdFlags: readonly stri
   const pki = (name: string) => join(directory, 'pki', name);
   const tokens = join(directory, 'tokens.csv');
   await writeFile(tokens, 'token,admin,1,system:masters\n');
-  const daemon = new Daemon([
+  const daemon = new TestProcess([
     ...[
       kube('kube-apiserver'),
       ...etcdFlags,

@@ -4,7 +4,8 @@ import { join } from 'node:path';
 import { parse } from 'yaml';
 import { commandPath } from '../../processes/command.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../../processes/temporary-directory.js';
-import { Daemon, programOf, runProgram, stopDaemons } from '../../support/etcd-members.js';
+import { programOf, runProgram } from '../../support/etcd-members.js';
+import { stopProcesses, TestProcess } from '../../support/process.js';
 import { kubeadm, startApiServer } from './control-plane.js';
 
 const probes = ['startupProbe', 'livenessProbe', 'readinessProbe'] as const;
@@ -19,7 +20,7 @@ describe("kubeadm's command line for etcd", () => {
 
   beforeEach(async () => (directory = await temporaryDirectory()));
   afterEach(async () => {
-    await stopDaemons();
+    await stopProcesses();
     await directory.remove();
   });
 
@@ -33,7 +34,7 @@ describe("kubeadm's command line for etcd", () => {
       const pod = parse(printed.replaceAll(/^\[.*$|^\t/gm, '')) as { spec: { containers: [Container] } };
       const [container] = pod.spec.containers;
       await symlink(program, join(path, 'etcd'));
-      const member = new Daemon(container.command, { PATH: `${path}:${process.env['PATH']}` });
+      const member = new TestProcess(container.command, { PATH: `${path}:${process.env['PATH']}` });
       for (const probe of probes) {
         const { host, port, path: page } = container[probe].httpGet;
         const { containerPort } = container.ports.find(({ name }) => name === port)!;

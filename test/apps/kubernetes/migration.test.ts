@@ -4,17 +4,11 @@ import { join } from 'node:path';
 import { pipeline } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { etcdctl } from '../../differential/servers.js';
-import { killCommands, RunningCommand } from '../../processes/command.js';
+import { RunningCommand } from '../../processes/command.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../../processes/temporary-directory.js';
-import {
-  Daemon,
-  etcdMembers,
-  runProgram,
-  stopDaemons,
-  type EtcdMembers,
-  type Product,
-} from '../../support/etcd-members.js';
+import { etcdMembers, runProgram, type EtcdMembers, type Product } from '../../support/etcd-members.js';
 import { freePorts } from '../../support/free-ports.js';
+import { stopProcesses, TestProcess } from '../../support/process.js';
 import { kube, kubeadm, startApiServer } from './control-plane.js';
 
 const objectCount = 10_000;
@@ -50,7 +44,7 @@ describe('a control plane of Kubernetes', function () {
   let balancer: Awaited<ReturnType<typeof startBalancer>>;
   let api: Awaited<ReturnType<typeof startApiServer>>;
   let cluster: EtcdMembers;
-  let watch: Daemon;
+  let watch: TestProcess;
   let count = 0;
   const versions: number[] = [];
 
@@ -130,7 +124,7 @@ describe('a control plane of Kubernetes', function () {
     balancer.directTo(cluster);
     api = await startApiServer(directory.path, [`--etcd-servers=${balancer.urls}`]);
     // Nothing here would restart a manager that has lost its leader lease.
-    new Daemon([kube('kube-controller-manager'), api.config, '--secure-port=0', '--leader-elect=false']);
+    new TestProcess([kube('kube-controller-manager'), api.config, '--secure-port=0', '--leader-elect=false']);
     const indexes = Array(objectCount).keys();
     const create = async () => {
       for (const index of indexes)
@@ -140,13 +134,13 @@ describe('a control plane of Kubernetes', function () {
         });
     };
     await Promise.all(Array.from({ length: 32 }, create));
-    watch = new Daemon(
+    watch = new TestProcess(
       api.kubectl('get configmap map-0 --watch -o jsonpath={.metadata.resourceVersion}{"\\n"}'),
     );
     await watch.until('the watch is open', () => watch.output !== '');
   });
   after(async () => {
-    await Promise.all([stopDaemons(), killCommands()]);
+    await stopProcesses();
     await directory.remove();
   });
 

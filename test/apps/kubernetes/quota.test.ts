@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { flaggedCluster } from '../../processes/flagged-cluster.js';
-import { Daemon, stopDaemons } from '../../support/etcd-members.js';
+import { stopProcesses, TestProcess } from '../../support/process.js';
 import { runClient } from '../../support/run-client.js';
 import { kube, kubeadm, startApiServer } from './control-plane.js';
 
@@ -39,7 +39,7 @@ describe('a flood of Events', function () {
       ]);
       const set = await synod('quota set /registry/events/ --bytes 8MiB --write-rate 2MiB');
       expect(set.exitCode, set.stderr).to.equal(0);
-      const manager = new Daemon([kube('kube-controller-manager'), api.config, '--secure-port=0']);
+      const manager = new TestProcess([kube('kube-controller-manager'), api.config, '--secure-port=0']);
       const untilHas = (path: string, text: string) =>
         manager.until(`${path} has ${text}`, async () => (await api.call('GET', path)).includes(text));
       const lease = async () => (JSON.parse(await api.call('GET', leasePath)) as Lease).spec;
@@ -72,7 +72,7 @@ describe('a flood of Events', function () {
       expect((await synod('quota list')).stdout).to.match(/(99|100)% .* 8MiB of 8MiB/);
     } finally {
       isOver = true;
-      await stopDaemons();
+      await stopProcesses();
       await cluster.close();
     }
   });

@@ -3,7 +3,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { StatusClient } from '../../../src/status/client.js';
 import { range } from '../../api/etcd/etcd-client.js';
 import { flaggedCluster, type FlaggedCluster } from '../../processes/flagged-cluster.js';
-import { Daemon, runProgram, stopDaemons } from '../../support/etcd-members.js';
+import { runProgram } from '../../support/etcd-members.js';
+import { stopProcesses, TestProcess } from '../../support/process.js';
 import { runClient } from '../../support/run-client.js';
 import { hangLimitMs } from '../../support/run-settings.js';
 import { kube, kubeadm, startApiServer } from './control-plane.js';
@@ -73,7 +74,7 @@ describe('a control plane of Kubernetes with ConfigMaps in three groups', functi
       '--event-ttl=10s',
       '--etcd-compaction-interval=20s',
     ]);
-    new Daemon([kube('kube-controller-manager'), api.config, '--secure-port=0', '--leader-elect=false']);
+    new TestProcess([kube('kube-controller-manager'), api.config, '--secure-port=0', '--leader-elect=false']);
     await synod('shard allow /registry/ --depth 1');
     await synod('shard allow /registry/configmaps/ --each-key');
     for (const { addresses } of groups.slice(1)) await synod(`group add ${addresses[0]!}`);
@@ -86,13 +87,13 @@ describe('a control plane of Kubernetes with ConfigMaps in three groups', functi
     }
   });
   after(async () => {
-    await stopDaemons();
+    await stopProcesses();
     for (const group of groups) await group.close();
   });
 
   it('has no stale list, misses no event and rebuilds no cache, while shards move and leaders are killed', async () => {
     const before = await cacheStarts();
-    const watch = new Daemon(
+    const watch = new TestProcess(
       api.kubectl(`get --raw ${ours}&watch=1&resourceVersion=${versionOf(await call('GET', ours))}`),
     );
     const [ended, written] = [new AbortController(), new Array<number>()];

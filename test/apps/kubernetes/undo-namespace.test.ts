@@ -5,7 +5,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { range } from '../../api/etcd/etcd-client.js';
 import { flaggedCluster } from '../../processes/flagged-cluster.js';
 import { archivedThrough } from '../../server/archive/archived-cluster.js';
-import { Daemon, runProgram, stopDaemons } from '../../support/etcd-members.js';
+import { runProgram } from '../../support/etcd-members.js';
+import { stopProcesses, TestProcess } from '../../support/process.js';
 import { runClient } from '../../support/run-client.js';
 import { kube, kubeadm, startApiServer } from './control-plane.js';
 
@@ -89,7 +90,12 @@ describe('a deleted namespace of Kubernetes', function () {
         `--etcd-servers=${cluster.addresses.map((address) => `http://${address}`).join()}`,
       ]);
       const startManager = () =>
-        new Daemon([kube('kube-controller-manager'), api.config, '--secure-port=0', '--leader-elect=false']);
+        new TestProcess([
+          kube('kube-controller-manager'),
+          api.config,
+          '--secure-port=0',
+          '--leader-elect=false',
+        ]);
       const kubectl = (line: string) => runProgram(api.kubectl(`--namespace shop ${line}`));
       const objects = async () => {
         const listed = await kubectl(`get ${kinds} -o json`);
@@ -138,7 +144,7 @@ describe('a deleted namespace of Kubernetes', function () {
       expect(await kubectl('get namespaces')).not.to.include('shop-old');
       expect((await synod(['backup', 'verify', archive])).stdout).to.include('equals the cluster');
     } finally {
-      await stopDaemons();
+      await stopProcesses();
       await cluster.close();
     }
   });

@@ -3,7 +3,8 @@ import { join } from 'node:path';
 import { range } from '../../api/etcd/etcd-client.js';
 import { flaggedCluster } from '../../processes/flagged-cluster.js';
 import { archivedThrough } from '../../server/archive/archived-cluster.js';
-import { Daemon, runProgram, stopDaemons } from '../../support/etcd-members.js';
+import { runProgram } from '../../support/etcd-members.js';
+import { stopProcesses, TestProcess } from '../../support/process.js';
 import { runClient } from '../../support/run-client.js';
 import { kubeadm, startApiServer } from './control-plane.js';
 
@@ -47,7 +48,7 @@ describe('a control plane of Kubernetes with an archive', function () {
         expect(du).to.include(`"/registry/${kind}/"`);
 
       const watches = kinds.map(
-        (kind) => new Daemon(api.kubectl(`get ${kind} --namespace shop --watch --output-watch-events`)),
+        (kind) => new TestProcess(api.kubectl(`get ${kind} --namespace shop --watch --output-watch-events`)),
       );
       const untilWatched = (events: RegExp) =>
         Promise.all(
@@ -76,7 +77,7 @@ describe('a control plane of Kubernetes with an archive', function () {
       await untilWatched(/DELETED[^]*(ADDED +one[^]*ADDED +two|ADDED +two[^]*ADDED +one)/);
       await kubectl('label configmap one usable=yes');
     } finally {
-      await stopDaemons();
+      await stopProcesses();
       await cluster.close();
     }
   });

@@ -4,8 +4,9 @@ import { join } from 'node:path';
 import { ClusterService, KVService } from '../../../gen/etcdserverpb/rpc.js';
 import { put, range } from '../../api/etcd/etcd-client.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../../processes/temporary-directory.js';
-import { Daemon, programOf, stopDaemons } from '../../support/etcd-members.js';
+import { programOf } from '../../support/etcd-members.js';
 import { freePorts } from '../../support/free-ports.js';
+import { stopProcesses, TestProcess } from '../../support/process.js';
 import { hangLimitMs } from '../../support/run-settings.js';
 import { callAt } from '../../support/users.js';
 import { builtRelease } from './release.js';
@@ -20,7 +21,7 @@ describe(`synod etcd on the directories of ${release}`, function () {
 
   before(async () => (directory = await temporaryDirectory()));
   after(async () => {
-    await stopDaemons();
+    await stopProcesses();
     await directory.remove();
   });
 
@@ -33,9 +34,9 @@ describe(`synod etcd on the directories of ${release}`, function () {
     const dataOf = (index: number) => join(directory.path, `m${index}`);
     const call = callAt(addresses[0]!);
 
-    async function start(program: readonly string[], index: number): Promise<Daemon> {
+    async function start(program: readonly string[], index: number): Promise<TestProcess> {
       const members = [0, 1].slice(0, index + 1).map((member) => `m${member}=${peerOf(member)}`);
-      const daemon = new Daemon([
+      const daemon = new TestProcess([
         ...[...program, `--name=m${index}`, `--data-dir=${dataOf(index)}`, '--election-timeout=1000'],
         ...[`--initial-cluster=${members.join()}`, `--initial-cluster-state=${index ? 'existing' : 'new'}`],
         ...[`--listen-peer-urls=${peerOf(index)}`, `--listen-client-urls=http://${addresses[index]}`],
@@ -44,8 +45,8 @@ describe(`synod etcd on the directories of ${release}`, function () {
       return daemon;
     }
 
-    async function restartBoth(program: readonly string[], key: string): Promise<Daemon[]> {
-      await stopDaemons();
+    async function restartBoth(program: readonly string[], key: string): Promise<TestProcess[]> {
+      await stopProcesses();
       const daemons = await Promise.all([0, 1].map((index) => start(program, index)));
       await call(KVService.put, put(key, ''));
       return daemons;
@@ -53,7 +54,7 @@ describe(`synod etcd on the directories of ${release}`, function () {
 
     await start(old, 0);
     await call(KVService.put, put('old', ''));
-    await stopDaemons();
+    await stopProcesses();
     await start(held, 0);
     await call(ClusterService.memberAdd, { peerURLs: [peerOf(1)], isLearner: false });
     const second = await start(held, 1);

@@ -3,14 +3,15 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Clerk } from '../../../src/client/index.js';
 import { forClient, forLoopback, TestAuthority } from '../../support/certificates.js';
-import { Daemon, programOf, stopDaemons } from '../../support/etcd-members.js';
+import { programOf } from '../../support/etcd-members.js';
 import { freePorts } from '../../support/free-ports.js';
+import { stopProcesses, TestProcess } from '../../support/process.js';
 import { hangLimitMs } from '../../support/run-settings.js';
 
 describe('a clerk with a client certificate', () => {
   const authority = new TestAuthority();
   after(async () => {
-    await stopDaemons();
+    await stopProcesses();
     await authority.remove();
   });
 
@@ -25,7 +26,7 @@ describe('a clerk with a client certificate', () => {
     const values: string[] = [];
     try {
       for (const product of ['etcd', 'synod', 'etcd'] as const) {
-        const daemon = new Daemon([
+        const daemon = new TestProcess([
           ...programOf(product, 'etcd'),
           `--data-dir=${join(authority.directory, product)}`,
           `--listen-client-urls=${url}`,

@@ -15,9 +15,9 @@ const killOne: Fault = async (cluster, random) => {
 const pause: Fault = async (cluster, random) => {
   const count = 1 + random.below(cluster.ids.length);
   const ids = shuffled(cluster.ids, random).slice(0, count);
-  for (const id of ids) cluster.replica(id).signal('SIGSTOP');
+  for (const id of ids) cluster.replica(id).kill('SIGSTOP');
   await sleep(random.below(isFullRun ? 2500 : 1000));
-  for (const id of ids) cluster.replica(id).signal('SIGCONT');
+  for (const id of ids) cluster.replica(id).kill('SIGCONT');
 };
 
 const faults = [

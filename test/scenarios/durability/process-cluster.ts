@@ -157,7 +157,7 @@ export class ProcessCluster implements Observed {
   /** Kills replicas at the same time, and waits until they have exited. */
   async kill(...ids: readonly number[]): Promise<void> {
     const killed = ids.map((id) => this.replica(id));
-    for (const replica of killed) replica.signal('SIGKILL');
+    for (const replica of killed) replica.kill('SIGKILL');
     for (const id of ids) await this.#afterKill(id);
   }
 
@@ -171,7 +171,7 @@ export class ProcessCluster implements Observed {
 
   async #afterKill(id: number): Promise<void> {
     const replica = this.replica(id);
-    if ((await replica.exited) !== 'SIGKILL') throw this.#unexpectedExit(id, replica);
+    if ((await replica.exited).exit !== 'SIGKILL') throw this.#unexpectedExit(id, replica);
     this.#running.delete(id);
     if (this.settings.checksDirectories !== true || this.#isClosed) return;
     await checkKilledDirectory(this.dataDirectory(id), this.#sentFile(id));
@@ -275,13 +275,13 @@ export class ProcessCluster implements Observed {
   }
 
   #unexpectedExit(id: number, replica: ReplicaProcess): Error {
-    return new Error(`replica ${id} exited unexpectedly (${replica.exit}):\n${replica.lastOutput()}`);
+    return new Error(`replica ${id} exited unexpectedly (${replica.exit}):\n${replica.output}`);
   }
 
   async #close(keepLogs: boolean): Promise<void> {
     this.#isClosed = true;
     for (const endpoint of this.#endpoints.values()) endpoint.close();
-    await Promise.all([...this.#running.values()].map((replica) => replica.kill()));
+    await Promise.all([...this.#running.values()].map((replica) => replica.stop()));
     this.#finalCounts = this.pointCounts();
     if (!keepLogs) await rm(this.directory, { recursive: true });
     else for (const id of this.ids) await rm(this.dataDirectory(id), { recursive: true, force: true });

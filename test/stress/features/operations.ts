@@ -117,7 +117,7 @@ const joins: Feature = async (load) => {
     return true;
   });
   group[group.indexOf(leaving)] = joined;
-  await leaving.process.kill();
+  await leaving.process.stop();
 };
 
 /** Hands over the lead, and with two groups moves the data between them. */
