@@ -18,29 +18,30 @@ ARGS ?=
 
 # The tests to run in place of a whole tier, for instance TEST=state/sessions or TEST='engines/**'.
 TEST ?=
-# `make mutants` and `make test-all` run only the mutants in these folders, for instance FOLDERS='src/state src/api'.
+# The source files to run in place of the usual ones of each tier, for instance FILES=test/processes/tls.test.ts.
+FILES =
+# The parts that `make test-all` runs, for instance PART=shards.
+PART ?= $(PARTS)
+# `make mutants` runs only the mutants in these folders, for instance FOLDERS='src/state src/api'.
 FOLDERS ?=
-# A file that lists the test files and mutants that have passed. They do not run again. `make test-all` sets it.
-PASSED =
-# SYNOD_EXHAUSTIVE=1 runs the full form of each test, and adds the files *.soak.test.ts.
+# SYNOD_EXHAUSTIVE=1 runs the full form of each test, and adds the slow files and *.soak.test.ts. SLOW=all only adds the slow files.
 SYNOD_EXHAUSTIVE ?=
-# The random choices of tests follow from the content of the commit, so that a second run repeats the first.
-ifndef SYNOD_SEED
-SYNOD_SEED := $(shell echo $$((0x$$(git rev-parse --quiet --verify 'HEAD^{tree}' 2> /dev/null | head -c 7 || true)0 / 16)))
-endif
+SLOW ?=
+# Only `make test-all` draws a seed, so all other runs make the same random choices.
+SYNOD_SEED ?= 1
 export SYNOD_EXHAUSTIVE SYNOD_SEED
 
-# The eighth of test/slow-files.txt that runs, from 0 to 7, or `all`. The last digits of the seed select variants within the files.
-SLOW ?= $(if $(SYNOD_EXHAUSTIVE),all,$(shell awk -v seed='$(SYNOD_SEED)' 'BEGIN { print int(seed / 1000) % 8 }'))
-$(if $(filter 0 1 2 3 4 5 6 7 all,$(SLOW)),,$(error SLOW must be a number from 0 to 7, or all))
-LEFT_OUT := $(if $(SYNOD_EXHAUSTIVE),,%.soak.test.ts) $(if $(filter all,$(SLOW)),, \
-  $(shell awk '/^[a-z]/ && count++ % 8 != $(SLOW) { print "test/" $$1 ".test.ts" }' test/slow-files.txt))
+include test/parts.mk
+
+SLOW_FILES = $(patsubst %,test/%.test.ts,$(shell grep '^[a-z]' test/slow-files.txt))
+LEFT_OUT = $(if $(SYNOD_EXHAUSTIVE),,%.soak.test.ts $(if $(SLOW),,$(SLOW_FILES)))
+selected = $(if $(FILES),$(filter $(1),$(FILES)),$(filter-out $(LEFT_OUT),$(1)))
 
 # The folder or the name of a test file determines its tier; see docs/internals/testing.md.
 sources_in = $(sort $(subst /./,/,$(shell find $(1:%=test/%/) -name '*.test.ts')))
-tests_in = $(patsubst %.ts,build/%.js,$(filter-out $(LEFT_OUT),$(call sources_in,$(1))))
-SEPARATE_TESTS = $(call tests_in,apps deploy linux page interop differential compatibility/releases)
-OTHER_TESTS = $(filter-out $(SEPARATE_TESTS),$(call tests_in,.))
+tests_in = $(patsubst %.ts,build/%.js,$(call selected,$(call sources_in,$(1))))
+SEPARATE_TESTS = $(call tests_in,linux page interop differential)
+OTHER_TESTS = $(filter-out $(SEPARATE_TESTS) $(OWN_TARGETS:%=build/%),$(call tests_in,.))
 LAB_TESTS = $(call tests_in,$(addprefix scenarios/,omnipaxos primary-backup kvpaxos paxos view))
 REAL_TESTS = $(filter build/test/scenarios/% build/test/processes/% %.real.test.js %.real.soak.test.js,$(OTHER_TESTS))
 DETERMINISTIC_TESTS = $(filter-out $(REAL_TESTS),$(OTHER_TESTS))
@@ -53,9 +54,8 @@ CORES = $(shell node -p 'os.availableParallelism()')
 LAB_JOBS ?= 4
 REAL_JOBS ?= 3
 MOCHA = $(BIN)/mocha --parallel --reporter build/test/progress-reporter.js
-# Runs a mocha command for those of the given files that have not passed yet.
-pending = $(filter-out $(if $(wildcard $(PASSED)),$(shell cat $(PASSED))),$(1))
-run_tests = $(if $(call pending,$(2)),$(1) $(PASSED:%=--reporter-option passed=%) $(call pending,$(2)))
+# Runs a mocha command, unless the selection has left it no files.
+run_tests = $(if $(strip $(2)),$(1) $(2))
 # A private /run keeps the names of network namespaces apart from those of other runs on this machine.
 ISOLATED = unshare -rmn $(SHELL) -c 'mount -t tmpfs tmpfs /run && ip link set lo up && exec "$$@"' -
 
@@ -170,19 +170,24 @@ test-real: build-tests ## run the other tests with real clocks, sockets, disks a
 	@$(call run_tests,$(MOCHA) --jobs $(REAL_JOBS) --node-option no-turbo-inlining, \
 	  $(call slow_first,compatibility scenarios processes,$(filter-out $(LAB_TESTS),$(REAL_TESTS))))
 
-.PHONY: left-out
-left-out: ## list the test files that .ci/run leaves out for this commit
-	@printf '%s\n' $(filter $(LEFT_OUT) test/apps/% test/deploy/% test/compatibility/releases/%,$(call sources_in,.))
+.PHONY: left-out test-files lint-parts
+left-out: ## list the test files that only test-all runs
+	@printf '%s\n' $(filter $(LEFT_OUT),$(FILES_OF_PARTS))
 
-# A series of test-all keeps its seed and its results until it has passed, or until the code changes.
-build/test-all/seed: $(TESTS_BUILT)
-	@rm -rf $(@D) && mkdir $(@D) && node -p 'crypto.randomInt(2 ** 31)' > $@
+# Tiers without files are left out, because they would build their tools.
+test-files: ## run the test files in FILES=, each as its tier requires
+	$(if $(filter-out $(FILES_OF_PARTS),$(or $(FILES),none)),$(error FILES must name files of test-all, such as test/tidy.test.ts))
+	@$(MAKE) --no-print-directory --jobs 1 --keep-going test test-real $(if $(call tests_in,linux),test-linux) test-page \
+	  $(if $(call tests_in,interop differential),interop)
 
-test-all: SERIES_SEED = $(if $(filter file,$(origin SYNOD_SEED)),$(shell cat $<),$(SYNOD_SEED))
-test-all: build/test-all/seed ## run all tests in full with a new seed, and all mutants; continues an interrupted or failed run
-	$(MAKE) --keep-going test test-real test-labs-on-disks test-linux test-page interop mutants SYNOD_EXHAUSTIVE=1 \
-	  SYNOD_SEED=$(SERIES_SEED) PASSED=build/test-all/passed-$(SERIES_SEED)
-	@rm -r build/test-all
+test-all: ## run the tests in full with a new seed; PART= selects a part of test/parts.mk
+	$(if $(filter-out $(PARTS),$(or $(PART),none)),$(error PART must be one of: $(PARTS)))
+	@$(MAKE) --no-print-directory --jobs 1 --keep-going test-files $(if $(filter labs,$(PART)),test-labs-on-disks) SYNOD_EXHAUSTIVE=1 \
+	  SYNOD_SEED=$(if $(filter file,$(origin SYNOD_SEED)),$$(node -p 'crypto.randomInt(2 ** 31)'),$(SYNOD_SEED)) \
+	  FILES='$(foreach part,$(PART),$(call files_of,$(part)))'
+
+lint-parts:
+	$(if $(FILES_WITHOUT_PART),$(error test/parts.mk has no part for $(FILES_WITHOUT_PART)))
 
 test-labs-on-disks: build-tests
 	$(SCENARIOS) --runs 1 --suite paxos --disk real
@@ -279,7 +284,7 @@ sim-long: build ## simulate 20,000 seeds in parts; continues where it was interr
 	$(call sim_group_seeds,$(LONG_SEEDS),--record build/sim/parts.jsonl)
 
 mutants: build-tests ## break one rule after the other, and check that the simulator notices
-	node build/test/mutants/run.js $(addprefix --folder=,$(FOLDERS)) $(PASSED:%=--passed %) $(ARGS)
+	node build/test/mutants/run.js $(addprefix --folder=,$(FOLDERS)) $(ARGS)
 
 fuzz: build-tests ## send random messages to all services of a cluster; SEED=, COUNT=, ENGINE= or ARGS=--help
 	node build/test/fuzz/run.js $(FUZZ_FLAGS) $(ARGS)
@@ -290,6 +295,10 @@ stress: build-tests ## drive real replicas with a small heap hard; ARGS=--help
 bench: build-tests build/go/.built ## compare the speed of Synod and etcd; ARGS='--baseline DIR' compares two builds; needs Go and micromamba
 	node build/bench/versus-etcd.js $(ARGS)
 
+.PHONY: test-bench
+test-bench: build-tests build/go/.built ## check that each row of the benchmark can be measured; run it alone
+	$(BIN)/mocha build/test/bench/all-rows.soak.test.js
+
 typecheck: $(INSTALLED) ## check the types
 	for project in . src/page/browser src/diagram/browser; do $(TSC) --noEmit -p $$project; done
 
@@ -297,7 +306,7 @@ typecheck: $(INSTALLED) ## check the types
 lint-patterns: $(INSTALLED)
 	node check-patterns.js
 
-lint: typecheck lint-patterns ## check types, style, regular expressions, layers and the compatibility of proto/
+lint: lint-parts typecheck lint-patterns ## check types, style, regular expressions, layers and the compatibility of proto/
 	$(BIN)/oxlint src test bench
 	$(BIN)/buf lint
 	$(BIN)/buf format --diff --exit-code --path proto/synod

@@ -1,5 +1,4 @@
 import Mocha from 'mocha';
-import { appendFileSync } from 'node:fs';
 import { relative, resolve } from 'node:path';
 
 const { EVENT_RUN_END, EVENT_SUITE_END, EVENT_TEST_FAIL, EVENT_TEST_PASS } = Mocha.Runner.constants;
@@ -7,17 +6,13 @@ const root = resolve('build/test');
 
 type Run = (done?: (failures: number) => void, parameters?: { files: string[] }) => Mocha.Runner;
 
-/**
- * Prints a line per finished test file with the progress of the run, and all failures at the end. With the option `passed=FILE`, it
- * appends the paths of the files that have passed, so that `make test-all` can continue after them.
- */
+/** Prints a line per finished test file with the progress of the run, and all failures at the end. */
 export default class ProgressReporter extends Mocha.reporters.Base {
   readonly #files = new Map<string, { passed: number; failed: number; ms: number }>();
   #finished = 0;
 
   constructor(runner: Mocha.Runner, options: Mocha.MochaOptions) {
     super(runner, options);
-    const passedList = (options.reporterOptions as { passed?: string } | undefined)?.passed;
     let total = 0;
     // mocha passes the list of files to the runner only, after it has created the reporter.
     const run: Run = runner.run.bind(runner);
@@ -29,7 +24,7 @@ export default class ProgressReporter extends Mocha.reporters.Base {
     runner.on(EVENT_TEST_PASS, (test) => this.#add(test, 'passed'));
     runner.on(EVENT_TEST_FAIL, (test, error: { message?: unknown }) => {
       this.#add(test, 'failed');
-      // The full report can be hours away, and an interrupted run has none.
+      // The full report comes last, and an interrupted run has none.
       console.log(`FAILED ${test.fullTitle()}: ${String(error.message).slice(0, 500)}`);
     });
     runner.on(EVENT_SUITE_END, (suite) => {
@@ -41,9 +36,6 @@ export default class ProgressReporter extends Mocha.reporters.Base {
         const name = relative(root, file).replace(/\.test\.js$/, '');
         console.log(`${progress}  ${name.padEnd(52)} ${outcome.padEnd(12)} ${(ms / 1000).toFixed(1)} s`);
       }
-      // An uncaught error belongs to no file, so any failure counts against all files that end together.
-      if (passedList !== undefined && [...this.#files.values()].every(({ failed }) => failed === 0))
-        for (const file of this.#files.keys()) appendFileSync(passedList, `${relative('.', file)}\n`);
       this.#files.clear();
     });
     runner.once(EVENT_RUN_END, () => this.epilogue());

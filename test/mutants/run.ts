@@ -1,4 +1,4 @@
-import { appendFileSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { mutants } from './all-mutants.js';
@@ -11,7 +11,6 @@ const help = `Simulates Synod with one injected bug (a mutant) at a time, and re
 
   --only NAME      run only this mutant; can be repeated
   --folder DIR     run only the mutants that change a file below DIR, such as src/state; can be repeated
-  --passed FILE    leave out the mutants that FILE lists, and append those that are caught
   --limit N        maximum number of seeds for each mutant (default 300)
   --jobs N         number of parallel processes (default 2)
   --json           print one JSON object a line
@@ -86,7 +85,6 @@ interface Settings {
   readonly jobs: number;
   readonly json: boolean;
   readonly record: boolean;
-  readonly passedList: string | undefined;
 }
 
 /** Many mutants are caught by the same run. */
@@ -146,16 +144,11 @@ async function runMutant(mutant: Mutant, { limit, json, record }: Settings): Pro
 
 /** Returns whether all mutants are killed and all controls pass. */
 async function runAll(selected: readonly Mutant[], settings: Settings): Promise<boolean> {
-  const { passedList } = settings;
-  const passed =
-    passedList !== undefined && existsSync(passedList) ? readFileSync(passedList, 'utf8').split('\n') : [];
-  const queue = selected.filter(({ name }) => !passed.includes(name));
-  let asExpected = selected.length - queue.length;
+  const queue = [...selected];
+  let asExpected = 0;
   const work = async () => {
     for (let mutant = queue.shift(); mutant !== undefined; mutant = queue.shift()) {
-      if (!(await runMutant(mutant, settings))) continue;
-      asExpected += 1;
-      if (passedList !== undefined) appendFileSync(passedList, `${mutant.name}\n`);
+      if (await runMutant(mutant, settings)) asExpected += 1;
     }
   };
   await Promise.all(Array.from({ length: settings.jobs }, work));
@@ -173,7 +166,6 @@ const { values } = parseArgs({
   options: {
     only: { type: 'string', multiple: true, default: [] },
     folder: { type: 'string', multiple: true, default: [] },
-    passed: { type: 'string' },
     limit: { type: 'string', default: '300' },
     jobs: { type: 'string', default: '2' },
     json: { type: 'boolean', default: false },
@@ -195,7 +187,6 @@ if (values.help) {
     jobs,
     json: values.json,
     record: values.record,
-    passedList: values.passed,
   });
   process.exitCode = isGood ? 0 : 1;
 }

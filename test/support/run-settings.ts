@@ -10,7 +10,7 @@ function readSeed(text: string | undefined): number {
   return Number(text);
 }
 
-/** The seed of this run. The Makefile derives it from the commit, except for the soak tier, which draws a new one. */
+/** The seed of this run. The Makefile fixes it, except for `make test-all`, which draws a new one. */
 export const seed = readSeed(process.env['SYNOD_SEED']);
 
 /** Whether tests run in full length and in all variants, as in `make test-all` and `make scenarios`. */

@@ -1,0 +1,46 @@
+import { expect } from 'chai';
+import { readdirSync } from 'node:fs';
+import { TestProcess } from './support/process.js';
+
+const make = (line: string) => new TestProcess(['make', '--dry-run', ...line.split(' ')]).exited;
+
+/** The test files that make would pass to mocha. */
+async function filesOf(line: string): Promise<string[]> {
+  const { exit, stdout, stderr } = await make(line);
+  expect(exit, stderr).to.equal(0);
+  return (stdout.match(/(?<=build\/test\/)\S+(?=\.test\.js)/g) ?? []).sort();
+}
+
+describe('the selection of tests', () => {
+  const gate = 'test test-real test-page test-linux interop';
+
+  it('is the same with each seed, and has the essential faults', async () => {
+    const files = await filesOf(gate);
+    expect(await filesOf(`${gate} SYNOD_SEED=3000`)).to.deep.equal(files);
+    expect(files).to.include.members([
+      'scenarios/durability/power',
+      'processes/kill-leader',
+      'compatibility/old-formats.real',
+      'compatibility/old-clusters.real',
+      'server/archive/restore.real',
+      'processes/small-heap',
+      'scenarios/shards/shardkv',
+    ]);
+  });
+
+  it('runs each file once in all parts and the targets beside them', async () => {
+    const parts = /one of: ([a-z ]+)/.exec((await make('test-all PART=wrong')).stderr)![1]!.split(' ');
+    const lines = [...parts.map((part) => `test-all PART=${part}`), 'apps deploy-test compat test-bench'];
+    const existing = readdirSync('test', { recursive: true, encoding: 'utf8' })
+      .filter((path) => path.endsWith('.test.ts'))
+      .map((path) => path.replace('.test.ts', ''));
+    expect((await Promise.all(lines.map(filesOf))).flat().sort()).to.deep.equal(existing.sort());
+  });
+
+  it('fails for a file without a part, and for names that select nothing', async () => {
+    expect((await make('lint part_processes=')).stderr).to.match(/no part for .*test\/processes\/tls/);
+    expect((await make('test-files FILES=test/absent.test.ts')).stderr).to.include('FILES must name');
+    const mutants = new TestProcess([process.execPath, 'build/test/mutants/run.js', '--folder', 'src/repl']);
+    expect((await mutants.exited).stderr).to.include('no mutant changes a file below src/repl');
+  });
+});
