@@ -1,6 +1,6 @@
 import { CommanderError } from 'commander';
 import type { EndpointFailure } from '../client/errors.js';
-import { errorMessage } from '../runtime/errors.js';
+import { errorMessage, Interruption } from '../runtime/errors.js';
 import { isSystemError } from './format.js';
 import { oneLine } from '../runtime/printable.js';
 import { withoutSecrets } from '../runtime/secrets.js';
@@ -102,6 +102,8 @@ export const isNoSpace = (error: unknown): boolean =>
 
 export function toCommandFailure(error: unknown): CommandFailure {
   if (error instanceof CommandFailure) return error;
+  if (error instanceof Interruption)
+    return new CommandFailure({ kind: 'interrupted', message: error.message });
   if (isNoSpace(error)) return storageFailure(`${oneLine(errorMessage(error))}. ${diskFullRemedy}`);
   if (error instanceof CommanderError) {
     const message = oneLine(error.message).replace(/^error: /, '');

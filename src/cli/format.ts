@@ -1,5 +1,3 @@
-import { getSystemErrorMap } from 'node:util';
-
 const millisecondsPer = new Map([
   ['ms', 1],
   ['s', 1000],
@@ -59,13 +57,6 @@ export function formatSize(sizeBytes: number): string {
 /** Whether an error of the operating system has this code, for instance `ENOENT`. */
 export const isSystemError = (error: unknown, code: string): boolean =>
   error instanceof Error && 'code' in error && error.code === code;
-
-/** The description of an error of the operating system: `permission denied`. */
-export function describeSystemError(error: unknown): string {
-  if (!(error instanceof Error)) return String(error);
-  const known = 'errno' in error && typeof error.errno === 'number' && getSystemErrorMap().get(error.errno);
-  return known ? known[1] : error.message;
-}
 
 /** Formats a count with its noun: `1 replica`, `3 replicas`. */
 export const counted = (count: number, noun: string): string => `${count} ${noun}${count === 1 ? '' : 's'}`;

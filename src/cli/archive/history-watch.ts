@@ -12,12 +12,13 @@ import type { OpenDuplex } from '../../rpc/call.js';
 import { openQuietChannel, streamTo } from '../../rpc/channel.js';
 import { openClientChannel } from '../../rpc/client-channel.js';
 import { toBinaryString } from '../../runtime/bytes.js';
+import { checkInterruption } from '../../runtime/errors.js';
 import type { KeyChange, Revisions } from '../../server/archive/changes.js';
 import type { ClientFlags } from '../client.js';
 import { clientCredentials } from '../credentials.js';
 import { refused } from '../shards/calls.js';
-import { checkInterruption } from './key-states.js';
-import { noResponse, type KeyOrPrefix } from './present.js';
+import type { KeyOrPrefix } from './key-states.js';
+import { noResponse } from './present.js';
 
 const progressIntervalMs = 50;
 /** A busy store can compact again before the next watch begins. */

@@ -1,6 +1,7 @@
 /** Lists the changes of keys from the archive, and from the cluster where the archive has none. */
 
 import { fromBinaryString } from '../../runtime/bytes.js';
+import { checkInterruption } from '../../runtime/errors.js';
 import { printable } from '../../runtime/printable.js';
 import { ArchivedChanges, type Revisions } from '../../server/archive/changes.js';
 import type { ClientFlags } from '../client.js';
@@ -12,7 +13,7 @@ import { fileFailure } from '../snapshot/commands.js';
 import { printResult, type Terminal } from '../terminal.js';
 import { HistoryLines, type HistoryLine } from './history-lines.js';
 import { readLiveChanges, type ChangeSink } from './history-watch.js';
-import { binaryOf, checkInterruption } from './key-states.js';
+import { binaryOf } from './key-states.js';
 import { chooseHistory, isLive, liveHistory } from './live-history.js';
 import { openArchive } from './moment.js';
 import { presentRevision } from './present.js';

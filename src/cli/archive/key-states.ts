@@ -7,10 +7,9 @@ import type { ListOptions } from '../../client/store-client.js';
 import type { Keys } from '../../client/store.js';
 import { ExternalSort } from '../../nodejs/external-sort.js';
 import { toBinaryString } from '../../runtime/bytes.js';
+import { checkInterruption, describeSystemError } from '../../runtime/errors.js';
 import { SnapshotError } from '../../server/restore/errors.js';
 import type { SavedFile } from '../../server/restore/reader.js';
-import { CommandFailure } from '../errors.js';
-import { describeSystemError } from '../format.js';
 
 /** The key and the value are binary strings. */
 export interface KeyState {
@@ -22,6 +21,8 @@ export interface KeyState {
   /** 0 for a deletion. */
   readonly version: number;
 }
+
+export type KeyOrPrefix = string | { readonly prefix: string };
 
 export type States = AsyncIterable<KeyState> | Iterable<KeyState>;
 
@@ -35,11 +36,6 @@ export const bytesOfState = ({ key, value }: KeyState): number => key.length + v
 
 export const hasReason = (error: unknown, reason: ClerkError['reason']): boolean =>
   error instanceof ClerkError && error.reason === reason;
-
-/** @throws CommandFailure after Ctrl-C */
-export function checkInterruption({ aborted }: AbortSignal): void {
-  if (aborted) throw new CommandFailure({ kind: 'interrupted', message: 'interrupted' });
-}
 
 /** @throws ClerkError */
 export async function* liveStates(clerk: Clerk, keys: Keys, options: ListOptions): AsyncGenerator<KeyState> {
@@ -58,7 +54,7 @@ export async function* liveStates(clerk: Clerk, keys: Keys, options: ListOptions
  * Reads and verifies the whole file before it yields the first key.
  * @param select returns what is kept of a change, if anything
  * @param directory for temporary files
- * @throws SnapshotError, CommandFailure
+ * @throws SnapshotError, Interruption
  */
 export async function* savedStates(
   file: SavedFile,

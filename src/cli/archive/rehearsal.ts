@@ -5,10 +5,10 @@ import { join } from 'node:path';
 import { ExternalSort } from '../../nodejs/external-sort.js';
 import { defaultEngine } from '../../server/defaults.js';
 import { saveDirectory } from '../../server/directory-snapshot.js';
+import { SnapshotError } from '../../server/restore/errors.js';
 import type { SavedFile } from '../../server/restore/reader.js';
 import { restoreSnapshot } from '../../server/restore/restore.js';
 import { openSavedFile } from '../../server/restore/saved-file.js';
-import { storageFailure } from '../errors.js';
 import { aligned, bytesOfState, savedStates, type KeyState, type States } from './key-states.js';
 
 export interface Difference {
@@ -68,13 +68,13 @@ export class Rehearsal {
     return keys;
   }
 
-  /** @throws SnapshotError, CommandFailure */
+  /** @throws SnapshotError, Interruption */
   async compare(): Promise<Comparison> {
     const { directory, signal } = this;
     const path = join(directory, 'restored.synod');
     const { problems } = await saveDirectory(this.#dataDirectory, { path, signal });
     if (problems.length > 0)
-      throw storageFailure(`the restored directory is damaged: ${problems.join('; ')}`);
+      throw new SnapshotError(`the restored directory is damaged: ${problems.join('; ')}`);
     const restoredStates = savedStates(await openSavedFile(path), withHashedValue, signal, directory);
     const differences: Difference[] = [];
     let differentKeys = 0;

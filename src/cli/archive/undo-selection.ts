@@ -1,9 +1,8 @@
 import type { Clerk } from '../../client/clerk.js';
 import type { ListOptions } from '../../client/store-client.js';
-import { keyText } from '../shards/calls.js';
-import { binaryOf, compareKeys, liveStates, type KeyState } from './key-states.js';
+import { printable } from '../../runtime/printable.js';
+import { binaryOf, compareKeys, liveStates, type KeyOrPrefix, type KeyState } from './key-states.js';
 import { isInNamespace, kindFolders, namespaceKey, registry } from './kubernetes.js';
-import type { KeyOrPrefix } from './present.js';
 
 /** Returns the ranges in the order of their keys, without those that another one contains. */
 function disjoint(prefixes: readonly string[], keys: readonly string[]): KeyOrPrefix[] {
@@ -18,7 +17,7 @@ function disjoint(prefixes: readonly string[], keys: readonly string[]): KeyOrPr
   return kept;
 }
 
-const quoted = (text: string): string => keyText(Buffer.from(text));
+const quoted = (text: string): string => printable(JSON.stringify(text));
 
 /** The keys of an undo. */
 export class Selection {

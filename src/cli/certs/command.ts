@@ -1,3 +1,4 @@
+import { describeSystemError } from '../../runtime/errors.js';
 import {
   AuthorityError,
   issueCertificates,
@@ -5,7 +6,6 @@ import {
   type IssueOptions,
 } from '../../tls/authority.js';
 import { directoryRefused, storageFailure, type ExitCode } from '../errors.js';
-import { describeSystemError } from '../format.js';
 import { alignColumns, joinLines } from '../layout.js';
 import { printResult, type Terminal } from '../terminal.js';
 

@@ -3,9 +3,10 @@ import { access, constants, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { keyCountLimit } from '../../check/load/workload.js';
 import type { ClerkTarget } from '../../client/clerk.js';
+import { describeSystemError } from '../../runtime/errors.js';
 import { targetOf, type ClientFlags } from '../client.js';
 import { wrongUsage, type CommandFailure } from '../errors.js';
-import { describeSystemError, formatDuration } from '../format.js';
+import { formatDuration } from '../format.js';
 
 export interface CheckFlags extends ClientFlags {
   readonly clients: number;

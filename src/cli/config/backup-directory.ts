@@ -5,8 +5,9 @@ import { existsSync, realpathSync } from 'node:fs';
 import { mkdtemp, rmdir, stat } from 'node:fs/promises';
 import { dirname, join, relative, resolve } from 'node:path';
 import { promisify } from 'node:util';
+import { describeSystemError } from '../../runtime/errors.js';
 import { wrongUsage } from '../errors.js';
-import { describeSystemError, isSystemError } from '../format.js';
+import { isSystemError } from '../format.js';
 import { unitFor, unitName, type UnitSettings } from './systemd-unit.js';
 
 const nearestExisting = (path: string): string =>

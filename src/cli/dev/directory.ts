@@ -5,11 +5,12 @@ import { DirectoryInUse, lockDirectory, type DirectoryLock } from '../../nodejs/
 import { directoryContent, openDirectory, UnusableDirectory } from '../../nodejs/directory.js';
 import { fileMode } from '../../nodejs/disk.js';
 import type { EngineName } from '../../replica/engine.js';
+import { describeSystemError } from '../../runtime/errors.js';
 import { defaultEngine } from '../../server/defaults.js';
 import { decodeText } from '../../runtime/text.js';
 import { directoryRefused, storageFailure, type CommandFailure } from '../errors.js';
 import { votingEngines } from '../flags.js';
-import { counted, describeSystemError, isSystemError } from '../format.js';
+import { counted, isSystemError } from '../format.js';
 
 const configFile = 'dev.json';
 const temporaryConfigFile = `${configFile}.new`;

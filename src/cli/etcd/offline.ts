@@ -10,6 +10,7 @@ import { hashDatabase, MissingRevision } from '../../etcd-data/hash.js';
 import type { KeysHash } from '../../etcd-data/messages.js';
 import { realClock } from '../../nodejs/clock.js';
 import { DirectoryInUse } from '../../nodejs/directory-lock.js';
+import { describeSystemError } from '../../runtime/errors.js';
 import { parseGoDuration } from '../../runtime/go-duration.js';
 import { defragmentDirectory, hashDirectory } from '../../server/stopped-replica.js';
 import { requireOption } from '../engine-flags.js';
@@ -21,7 +22,7 @@ import {
   toCommandFailure,
   type ExitCode,
 } from '../errors.js';
-import { describeSystemError, formatSize } from '../format.js';
+import { formatSize } from '../format.js';
 import { exists, fileFailure, requireDirectory } from '../snapshot/commands.js';
 import type { Terminal } from '../terminal.js';
 import { reportInterruption } from './etcdutl.js';

@@ -1,10 +1,9 @@
 import { readFile } from 'node:fs/promises';
 import { parse } from 'yaml';
 import { z } from 'zod';
-import { errorMessage } from '../../runtime/errors.js';
+import { describeSystemError, errorMessage } from '../../runtime/errors.js';
 import { decodeText, notUnicode } from '../../runtime/text.js';
 import { wrongUsage } from '../errors.js';
-import { describeSystemError } from '../format.js';
 import { isKnown, isOff, isSwitch, mappedFlags, refusedFlags, replacementOf } from './flag-table.js';
 
 function parseSwitch(text: string): boolean {

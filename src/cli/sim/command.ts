@@ -1,8 +1,9 @@
 import { writeFile } from 'node:fs/promises';
+import { describeSystemError } from '../../runtime/errors.js';
 import { describeFault } from '../../sim/faults/fault.js';
 import { drawPlan } from '../../sim/plan.js';
 import { exitCodes, wrongUsage, type ExitCode } from '../errors.js';
-import { describeSystemError, formatLongDuration } from '../format.js';
+import { formatLongDuration } from '../format.js';
 import { joinLines } from '../layout.js';
 import { printJson, type Terminal } from '../terminal.js';
 import { EngineRun } from './engine-run.js';

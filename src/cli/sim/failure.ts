@@ -1,8 +1,9 @@
 import { writeFile } from 'node:fs/promises';
+import { describeSystemError } from '../../runtime/errors.js';
 import { describeFault } from '../../sim/faults/fault.js';
 import { drawPlan } from '../../sim/plan.js';
 import { shrink, type Schedule } from '../../sim/shrink.js';
-import { counted, describeSystemError } from '../format.js';
+import { counted } from '../format.js';
 import { joinLines } from '../layout.js';
 import { replayCommand } from './replay.js';
 import type { SeedReply, SeedRequest, SeedRunner } from './request.js';

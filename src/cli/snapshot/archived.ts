@@ -2,6 +2,7 @@ import { mkdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { directoryMode } from '../../nodejs/directory.js';
 import type { EngineName } from '../../replica/engine.js';
+import { describeSystemError } from '../../runtime/errors.js';
 import type { Moment } from '../../server/archive/archive.js';
 import { planRestore, type PlannedRestore, type RestoredMembers } from '../../server/archive/restores.js';
 import type { GapEnd } from '../../server/archive/users-at.js';
@@ -11,7 +12,6 @@ import { findMoment, momentText, openArchive } from '../archive/moment.js';
 import { formatTime } from '../archive/time.js';
 import { uncertaintyWarnings, usersGapText } from '../archive/uncertainty.js';
 import { wrongUsage, type ExitCode } from '../errors.js';
-import { describeSystemError } from '../format.js';
 import type { Terminal } from '../terminal.js';
 import { printFields, saveFile } from './commands.js';
 
