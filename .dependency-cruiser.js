@@ -22,7 +22,22 @@ const layers = {
   status: ['rpc', 'runtime'],
   page: ['status', 'api', 'replica', 'state', 'rpc', 'runtime'],
   gateway: ['api', 'rpc', 'grpc-server', 'runtime'],
+  backup: [
+    'server',
+    'client',
+    'etcd-data',
+    'api',
+    'replica',
+    'state',
+    'storage',
+    'nodejs',
+    'replicated-log',
+    'rpc',
+    'tls',
+    'runtime',
+  ],
   server: [
+    'backup',
     'etcd-data',
     'gateway',
     'page',
@@ -43,7 +58,7 @@ const layers = {
   check: ['client', 'state', 'runtime'],
   diagram: ['runtime'],
   sim: [
-    'server',
+    'backup',
     'diagram',
     'check',
     'client',
@@ -57,6 +72,7 @@ const layers = {
     'runtime',
   ],
   cli: [
+    'backup',
     'migration',
     'etcd-data',
     'diagram',
@@ -152,13 +168,23 @@ export default {
       to: { path: '^src/', pathNot: `^src/(${[folder, ...below].join('|')})/` },
     })),
     {
-      name: 'simulator-runs-only-the-backups-of-the-server',
+      name: 'backups-know-only-the-directory-of-the-server',
+      comment: 'A restore creates a data directory, and a save can read one.',
+      severity: 'error',
+      from: { path: '^src/backup/' },
+      to: {
+        path: '^src/server/',
+        pathNot: '/(cluster-id|defaults|engines|layout|members|scratch-state)\\.ts$',
+      },
+    },
+    {
+      name: 'simulator-runs-only-deterministic-backups',
       comment: 'These files receive clock, randomness and files from their caller.',
       severity: 'error',
       from: { path: '^src/sim/' },
       to: {
-        path: '^src/server/',
-        pathNot: '^src/server/(archive/|(backups|restore/(load|reader))\\.ts$)',
+        path: '^src/backup/',
+        pathNot: '^src/backup/(archive/|(schedule|restore/(load|reader))\\.ts$)',
       },
     },
     {

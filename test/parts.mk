@@ -4,7 +4,7 @@ PARTS := shards durability labs processes system units
 
 part_shards := scenarios/shards/ api/shards/ state/shards/ sim/shards sim/group- sim/balancing cli/shards processes/group- \
   processes/dev-groups
-part_durability := scenarios/durability/ compatibility/ server/archive/ storage/
+part_durability := scenarios/durability/ compatibility/ backup/ storage/
 part_labs := scenarios/ sim/ contract/ engines/
 part_processes := processes/
 part_system := linux/ page/ interop/ differential/

@@ -22,7 +22,7 @@ describe('the selection of tests', () => {
       'processes/kill-leader',
       'compatibility/old-formats.real',
       'compatibility/old-clusters.real',
-      'server/archive/restore.real',
+      'backup/archive/restore.real',
       'processes/small-heap',
       'scenarios/shards/shardkv',
     ]);

@@ -16,7 +16,7 @@ import {
   type SessionParameters,
 } from '../state/limits.js';
 import { freePortBeside, peerAddressBeside, peerAddressOf } from './addresses.js';
-import type { BackupOptions } from './backups.js';
+import type { BackupOptions } from '../backup/schedule.js';
 import {
   defaultBackups,
   defaultElectionTimeoutMs,

@@ -10,11 +10,11 @@ import { storedIdentity } from '../replica/directory/identity.js';
 import { combineSurvivors, salvageState, type SalvageReport } from '../replica/directory/salvage.js';
 import { silentLogger, type Logger } from '../runtime/logger.js';
 import { backupProblem } from '../state/shards/holdings.js';
-import { writeState } from './directory-snapshot.js';
+import { writeState } from '../backup/save-directory.js';
 import { engineNamed } from './engines.js';
 import { ReplicaFiles } from './layout.js';
-import { SnapshotError } from './restore/errors.js';
-import { restoreSnapshot } from './restore/restore.js';
+import { SnapshotError } from '../backup/restore/errors.js';
+import { restoreSnapshot } from '../backup/restore/restore.js';
 
 export interface ForceOptions {
   readonly dataDirectory: string;

@@ -4,7 +4,7 @@ import type { ReadPath } from '../replica/replica-options.js';
 import type { Logger } from '../runtime/logger.js';
 import type { SessionParameters } from '../state/limits.js';
 import type { Disk } from '../storage/disk.js';
-import type { BackupOptions } from './backups.js';
+import type { BackupOptions } from '../backup/schedule.js';
 import type { IncomingCallOptions } from './interceptors/option.js';
 import type { MemberOption } from './members.js';
 import type { TracingOptions } from './monitoring/monitoring.js';

@@ -7,7 +7,7 @@ import type { ReplicaSettings } from '../replica/replica-options.js';
 import { formatAddress } from '../rpc/address.js';
 import type { Logger } from '../runtime/logger.js';
 import { reachableAddress } from './addresses.js';
-import { Backups } from './backups.js';
+import { Backups } from '../backup/schedule.js';
 import { replicaConfig, type ReplicaConfig } from './config.js';
 import { withKnownAddresses } from './deprecated/single-address.js';
 import { engineNamed } from './engines.js';

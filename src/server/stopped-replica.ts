@@ -16,10 +16,10 @@ import type { KeyValueStateMachine } from '../state/machine.js';
 import { ReadView } from '../state/read-view.js';
 import type { Disk } from '../storage/disk.js';
 import { StateFiles } from '../storage/state-files.js';
-import { lockUnlessReadOnly } from './directory-snapshot.js';
+import { lockUnlessReadOnly } from '../backup/save-directory.js';
 import { engineNamed } from './engines.js';
 import { findState, lockFiles, ReplicaFiles } from './layout.js';
-import { SnapshotError } from './restore/errors.js';
+import { SnapshotError } from '../backup/restore/errors.js';
 import { fittingStateMemoryBytes } from './scratch-state.js';
 
 /** Sizes of the state file. */

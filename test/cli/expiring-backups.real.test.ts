@@ -6,7 +6,7 @@ import { nodeFiles } from '../../src/etcd-data/file.js';
 import { put } from '../api/etcd/etcd-client.js';
 import { etcdAt } from '../api/shards/three-groups.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
-import { archivedThrough, restore } from '../server/archive/archived-cluster.js';
+import { archivedThrough, restore } from '../backup/archive/archived-cluster.js';
 import { Groups } from '../support/groups.js';
 import { runCommandLine, type CommandResult } from './fake-terminal.js';
 

@@ -5,7 +5,7 @@ import { exitCodes } from '../../src/cli/errors.js';
 import { put, remove } from '../api/etcd/etcd-client.js';
 import { etcdAt } from '../api/shards/three-groups.js';
 import { temporaryDirectory } from '../processes/temporary-directory.js';
-import { archivedThrough } from '../server/archive/archived-cluster.js';
+import { archivedThrough } from '../backup/archive/archived-cluster.js';
 import { Groups } from '../support/groups.js';
 import { runClient } from '../support/run-client.js';
 import { callAt, enableAuth } from '../support/users.js';

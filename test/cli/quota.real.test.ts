@@ -16,7 +16,7 @@ import { latestVersion } from '../../src/state/versions.js';
 import { reachableStatus } from '../../src/status/report.js';
 import { put } from '../api/etcd/etcd-client.js';
 import { eventually } from '../api/shards/three-groups.js';
-import { archivedThrough, restore } from '../server/archive/archived-cluster.js';
+import { archivedThrough, restore } from '../backup/archive/archived-cluster.js';
 import { Groups } from '../support/groups.js';
 import { runClient } from '../support/run-client.js';
 import { callAt, enableAuth, loggedIn } from '../support/users.js';

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { put, range, remove } from '../api/etcd/etcd-client.js';
 import { etcdAt } from '../api/shards/three-groups.js';
 import { temporaryDirectory } from '../processes/temporary-directory.js';
-import { archivedThrough } from '../server/archive/archived-cluster.js';
+import { archivedThrough } from '../backup/archive/archived-cluster.js';
 import { runProgram } from '../support/etcd-members.js';
 import { Groups } from '../support/groups.js';
 import { hangLimitFlags } from '../support/run-client.js';

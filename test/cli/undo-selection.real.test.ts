@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { Selection } from '../../src/cli/archive/undo-selection.js';
+import { Selection } from '../../src/backup/undo/selection.js';
 import { exitCodes } from '../../src/cli/errors.js';
 import { put, range, remove, type EtcdClient } from '../api/etcd/etcd-client.js';
 import { etcdAt } from '../api/shards/three-groups.js';

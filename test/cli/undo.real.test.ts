@@ -1,11 +1,11 @@
 import { expect } from 'chai';
 import { join } from 'node:path';
-import { UndoWriter } from '../../src/cli/archive/undo-write.js';
+import { UndoWriter } from '../../src/backup/undo/write.js';
 import { exitCodes } from '../../src/cli/errors.js';
 import { put, range, remove } from '../api/etcd/etcd-client.js';
 import { etcdAt, watchStream, withGroups } from '../api/shards/three-groups.js';
 import { temporaryDirectory } from '../processes/temporary-directory.js';
-import { archivedThrough } from '../server/archive/archived-cluster.js';
+import { archivedThrough } from '../backup/archive/archived-cluster.js';
 import { Groups } from '../support/groups.js';
 import { runClient } from '../support/run-client.js';
 

@@ -2,14 +2,14 @@ import { expect } from 'chai';
 import { join } from 'node:path';
 import { chooseSource, type SourceRequest } from '../../src/cli/archive/live-history.js';
 import { exitCodes } from '../../src/cli/errors.js';
-import { Archive } from '../../src/server/archive/archive.js';
-import { openSavedFile } from '../../src/server/restore/saved-file.js';
+import { Archive } from '../../src/backup/archive/archive.js';
+import { openSavedFile } from '../../src/backup/restore/saved-file.js';
 import { FakeTerminal, runCommandLine } from '../cli/fake-terminal.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
-import { restore } from '../server/archive/archived-cluster.js';
+import { restore } from '../backup/archive/archived-cluster.js';
 import { fixturesDirectory, unpack } from './fixture.js';
 
-// See test/server/archive/incidents.ts for what the fixtures hold.
+// See test/backup/archive/incidents.ts for what the fixtures hold.
 describe('the archive of an incident', () => {
   let directory: TemporaryDirectory;
   let paths = 0;

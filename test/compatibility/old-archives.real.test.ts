@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { AuthService } from '../../gen/etcdserverpb/rpc.js';
 import { put, range } from '../api/etcd/etcd-client.js';
 import { temporaryDirectory } from '../processes/temporary-directory.js';
-import { restore } from '../server/archive/archived-cluster.js';
+import { restore } from '../backup/archive/archived-cluster.js';
 import { callAt } from '../support/users.js';
 import { fixturesDirectory, unpack } from './fixture.js';
 

@@ -11,7 +11,7 @@ import { KeyValueStateMachine } from '../../src/state/machine.js';
 import { nodeDisk } from '../../src/nodejs/disk.js';
 import { foundedBy } from '../../src/replicated-log/membership.js';
 import { peerAddressOf } from '../../src/server/addresses.js';
-import { restoreSnapshot } from '../../src/server/restore/restore.js';
+import { restoreSnapshot } from '../../src/backup/restore/restore.js';
 import { startReplica, type StartReplicaOptions } from '../../src/server/start-replica.js';
 import { readSnapshot } from '../../src/storage/snapshots/stream.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';

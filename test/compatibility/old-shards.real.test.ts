@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { existsSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { restoreSnapshot } from '../../src/server/restore/restore.js';
+import { restoreSnapshot } from '../../src/backup/restore/restore.js';
 import { etcdAt } from '../api/shards/three-groups.js';
 import { temporaryDirectory } from '../processes/temporary-directory.js';
 import { Groups } from '../support/groups.js';

@@ -1,6 +1,6 @@
 import { readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { saveSnapshot } from '../../src/server/snapshot-save.js';
+import { saveSnapshot } from '../../src/backup/save.js';
 import { EtcdClient, put, range } from '../api/etcd/etcd-client.js';
 import { Groups } from '../support/groups.js';
 import { hangLimitMs } from '../support/run-settings.js';

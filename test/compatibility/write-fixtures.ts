@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { AuthService } from '../../gen/etcdserverpb/rpc.js';
 import { Clerk } from '../../src/index.js';
 import { peerAddressOf } from '../../src/server/addresses.js';
-import { saveSnapshot } from '../../src/server/snapshot-save.js';
+import { saveSnapshot } from '../../src/backup/save.js';
 import { startReplica } from '../../src/server/start-replica.js';
 import { untilAllServe } from '../support/all-serve.js';
 import { until } from '../support/until.js';

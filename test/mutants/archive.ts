@@ -1,7 +1,7 @@
 import type { Mutant } from './mutant.js';
 
 const simulated = { engine: 'omnipaxos', archive: true } as const;
-const tested = { engine: 'paxos', detectedBy: 'server/backups' } as const;
+const tested = { engine: 'paxos', detectedBy: 'backup/schedule' } as const;
 
 /** Bugs that make a restore inexact, or a backup directory useless without notice. */
 export const archiveMutants: readonly Mutant[] = [
@@ -12,7 +12,7 @@ export const archiveMutants: readonly Mutant[] = [
     groups: 3,
     edits: [
       {
-        file: 'server/archive/replay.js',
+        file: 'backup/archive/replay.js',
         find: 'let through = range.backup.revision - 1;',
         replace: 'let through = range.backup.revision + (range.backup.layout ? 1 : 0);',
       },
@@ -24,7 +24,7 @@ export const archiveMutants: readonly Mutant[] = [
     rule: 'archive: a restore has the users of its revision, or says that they are uncertain',
     edits: [
       {
-        file: 'server/archive/users-at.js',
+        file: 'backup/archive/users-at.js',
         find: 'const taken =',
         replace: 'return { auth: earlier.auth, gap: undefined, isEnabledNext: false }; const taken =',
       },
@@ -32,12 +32,12 @@ export const archiveMutants: readonly Mutant[] = [
   },
   {
     engine: 'paxos',
-    detectedBy: 'server/archive/journal.real',
+    detectedBy: 'backup/archive/journal.real',
     name: 'unknown-lease-ends-at-once',
     rule: 'archive: a key whose lease is unknown outlives its restore',
     edits: [
       {
-        file: 'server/archive/leases-at.js',
+        file: 'backup/archive/leases-at.js',
         find: 'ttls.set(id, unknownLeaseTtlSeconds)',
         replace: 'ttls.set(id, 1)',
       },
@@ -49,7 +49,7 @@ export const archiveMutants: readonly Mutant[] = [
     rule: 'archive: a cluster that has lost its data begins another history',
     edits: [
       {
-        file: 'server/archive/histories.js',
+        file: 'backup/archive/histories.js',
         find: 'const same =',
         replace: 'names.add(stretch[0].opening.clusterId); const same =',
       },
@@ -61,7 +61,7 @@ export const archiveMutants: readonly Mutant[] = [
     rule: 'backups: a lost file is noticed, and a new backup follows',
     edits: [
       {
-        file: 'server/backup-health.js',
+        file: 'backup/health.js',
         find: 'status !== undefined && status.size >= bytes',
         replace: 'true',
       },
@@ -71,14 +71,14 @@ export const archiveMutants: readonly Mutant[] = [
     ...tested,
     name: 'pruning-trusts-the-newest-backup',
     rule: 'backups: the last restorable backup is never deleted',
-    edits: [{ file: 'server/backup-directory.js', find: 'retained.path !== verifiedPath', replace: 'false' }],
+    edits: [{ file: 'backup/retention.js', find: 'retained.path !== verifiedPath', replace: 'false' }],
   },
   {
     ...simulated,
     name: 'names-never-go-back',
     rule: 'backups: a wrong clock misdates no later backup',
     edits: [
-      { file: 'server/archive/names.js', find: 'timeMs >= nowMs + stampLeadLimitMs', replace: 'false' },
+      { file: 'backup/archive/names.js', find: 'timeMs >= nowMs + stampLeadLimitMs', replace: 'false' },
     ],
   },
 ];

@@ -552,7 +552,7 @@ export const shardMutants: readonly Mutant[] = [
     ['state/shards/map-changes', '!isLost(source) || !isLost(target)', 'true'],
   ),
   ofRestores('group-of-another-restore', 'S28: only the groups of one restore join', [
-    'server/restore/selection',
+    'backup/restore/selection',
     '[origin, saved, restore, number]',
     '[number]',
   ]),

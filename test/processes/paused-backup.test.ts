@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { Clerk } from '../../src/client/index.js';
 import { connectionLimits } from '../../src/rpc/connect.js';
 import { peerAddressOf } from '../../src/server/addresses.js';
-import { saveSnapshot } from '../../src/server/snapshot-save.js';
+import { saveSnapshot } from '../../src/backup/save.js';
 import { freePorts } from '../support/free-ports.js';
 import { hangLimitMs } from '../support/run-settings.js';
 import { killCommands, RunningCommand } from './command.js';

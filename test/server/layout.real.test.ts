@@ -14,11 +14,11 @@ import { DirectoryMismatch, storedIdentity } from '../../src/replica/directory/i
 import { replicaId } from '../../src/replicated-log/ids.js';
 import { silentLogger } from '../../src/runtime/logger.js';
 import { replicaConfig, type ReplicaConfig } from '../../src/server/config.js';
-import { saveDirectory } from '../../src/server/directory-snapshot.js';
+import { saveDirectory } from '../../src/backup/save-directory.js';
 import { forceNewCluster } from '../../src/server/force-new-cluster.js';
 import { findState, newMemberDirectory, ReplicaFiles } from '../../src/server/layout.js';
 import type { RunningReplica } from '../../src/server/services/client-services.js';
-import { SnapshotError } from '../../src/server/restore/errors.js';
+import { SnapshotError } from '../../src/backup/restore/errors.js';
 import { runReplica } from '../../src/server/start-replica.js';
 import { defaultSessionParameters } from '../../src/state/limits.js';
 import { writeChecksummedFile } from '../../src/storage/checksummed-file.js';

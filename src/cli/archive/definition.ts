@@ -1,5 +1,5 @@
 import { Argument, Option } from 'commander';
-import type { Target } from '../../server/archive/archive.js';
+import type { Target } from '../../backup/archive/archive.js';
 import {
   clientOptions,
   connectionOptions,

@@ -1,6 +1,6 @@
 import { printable } from '../../runtime/printable.js';
-import type { Archive } from '../../server/archive/archive.js';
-import type { ArchivedHistory } from '../../server/archive/histories.js';
+import type { Archive } from '../../backup/archive/archive.js';
+import type { ArchivedHistory } from '../../backup/archive/histories.js';
 import { wrongUsage, type CommandFailure } from '../errors.js';
 import { alignColumns } from '../layout.js';
 import { formatTime } from './time.js';

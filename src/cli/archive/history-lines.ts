@@ -1,4 +1,4 @@
-import type { KeyChange } from '../../server/archive/changes.js';
+import type { KeyChange } from '../../backup/archive/changes.js';
 
 /** A put, or the deletion of one or more keys. */
 export interface HistoryLine {

@@ -13,11 +13,11 @@ import { openQuietChannel, streamTo } from '../../rpc/channel.js';
 import { openClientChannel } from '../../rpc/client-channel.js';
 import { toBinaryString } from '../../runtime/bytes.js';
 import { checkInterruption } from '../../runtime/errors.js';
-import type { KeyChange, Revisions } from '../../server/archive/changes.js';
+import type { KeyChange, Revisions } from '../../backup/archive/changes.js';
 import type { ClientFlags } from '../client.js';
 import { clientCredentials } from '../credentials.js';
 import { refused } from '../shards/calls.js';
-import type { KeyOrPrefix } from './key-states.js';
+import type { KeyOrPrefix } from '../../backup/key-states.js';
 import { noResponse } from './present.js';
 
 const progressIntervalMs = 50;

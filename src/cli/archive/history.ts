@@ -3,7 +3,7 @@
 import { fromBinaryString } from '../../runtime/bytes.js';
 import { checkInterruption } from '../../runtime/errors.js';
 import { printable } from '../../runtime/printable.js';
-import { ArchivedChanges, type Revisions } from '../../server/archive/changes.js';
+import { ArchivedChanges, type Revisions } from '../../backup/archive/changes.js';
 import type { ClientFlags } from '../client.js';
 import { wrongUsage, type ExitCode } from '../errors.js';
 import { formatSize } from '../format.js';
@@ -13,7 +13,7 @@ import { fileFailure } from '../snapshot/commands.js';
 import { printResult, type Terminal } from '../terminal.js';
 import { HistoryLines, type HistoryLine } from './history-lines.js';
 import { readLiveChanges, type ChangeSink } from './history-watch.js';
-import { binaryOf } from './key-states.js';
+import { binaryOf } from '../../backup/key-states.js';
 import { chooseHistory, isLive, liveHistory } from './live-history.js';
 import { openArchive } from './moment.js';
 import { presentRevision } from './present.js';

@@ -1,6 +1,6 @@
 import { basename } from 'node:path';
 import { printable } from '../../runtime/printable.js';
-import type { Archive } from '../../server/archive/archive.js';
+import type { Archive } from '../../backup/archive/archive.js';
 import { exitCodes, type ExitCode } from '../errors.js';
 import { alignColumns, joinLines } from '../layout.js';
 import { printResult, type Terminal } from '../terminal.js';

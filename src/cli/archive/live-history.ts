@@ -3,8 +3,8 @@
 import { ShardServiceService } from '../../../gen/synod/shard/v1/shard.js';
 import { CallError } from '../../rpc/call-error.js';
 import { printable } from '../../runtime/printable.js';
-import type { Archive, Moment, Target } from '../../server/archive/archive.js';
-import { historyAliasOf, type ArchivedHistory } from '../../server/archive/histories.js';
+import type { Archive, Moment, Target } from '../../backup/archive/archive.js';
+import { historyAliasOf, type ArchivedHistory } from '../../backup/archive/histories.js';
 import type { ClientFlags } from '../client.js';
 import { storageFailure, wrongUsage } from '../errors.js';
 import { callAnyReplica } from '../member/calls.js';

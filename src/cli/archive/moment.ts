@@ -4,8 +4,8 @@ import {
   type Moment,
   type RestorableSpan,
   type Target,
-} from '../../server/archive/archive.js';
-import { SeveralHistories } from '../../server/archive/histories.js';
+} from '../../backup/archive/archive.js';
+import { SeveralHistories } from '../../backup/archive/histories.js';
 import { storageFailure } from '../errors.js';
 import { fileFailure, requireDirectory } from '../snapshot/commands.js';
 import { historyNeeded, namedHistory } from './histories.js';

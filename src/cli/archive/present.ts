@@ -5,7 +5,7 @@ import type { ClientFlags } from '../client.js';
 import { CommandFailure } from '../errors.js';
 import { callAnyReplica, refusedByCluster } from '../member/calls.js';
 import type { Terminal } from '../terminal.js';
-import type { KeyOrPrefix } from './key-states.js';
+import type { KeyOrPrefix } from '../../backup/key-states.js';
 
 export const noResponse = ({ endpoints }: ClientFlags): CommandFailure =>
   new CommandFailure({

@@ -1,5 +1,5 @@
-import type { Moment } from '../../server/archive/archive.js';
-import type { UsersGap } from '../../server/archive/users-at.js';
+import type { Moment } from '../../backup/archive/archive.js';
+import type { UsersGap } from '../../backup/archive/users-at.js';
 import { unknownLeaseTtlSeconds } from '../../server/defaults.js';
 import { counted } from '../format.js';
 

@@ -3,8 +3,8 @@ import { fromBinaryString } from '../../runtime/bytes.js';
 import { counted } from '../format.js';
 import { keyFields, keyText } from '../shards/calls.js';
 import { printResult, type Terminal } from '../terminal.js';
-import { isWrite } from './undo-plan.js';
-import type { Outcome, Report } from './undo-write.js';
+import { isWrite } from '../../backup/undo/plan.js';
+import type { Outcome, Report } from '../../backup/undo/write.js';
 
 const labels: Record<Outcome, readonly [line: string, summary: string]> = {
   restore: ['restore', 'restored'],

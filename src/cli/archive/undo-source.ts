@@ -2,17 +2,17 @@
 
 import type { Clerk } from '../../client/clerk.js';
 import type { CallLimits } from '../../client/retry-loop.js';
-import type { Target } from '../../server/archive/archive.js';
+import type { Target } from '../../backup/archive/archive.js';
 import type { ClientFlags } from '../client.js';
 import { refused } from '../shards/calls.js';
 import type { Terminal } from '../terminal.js';
-import { hasReason, savedStates, type KeyState, type States } from './key-states.js';
-import { isTerminating, namespaceKey } from './kubernetes.js';
+import { hasReason, savedStates, type KeyState, type States } from '../../backup/key-states.js';
+import { isTerminating, namespaceKey } from '../../backup/undo/kubernetes.js';
 import { chooseSource, liveHistory } from './live-history.js';
 import { momentText } from './moment.js';
 import { presentRevision } from './present.js';
-import { undoSteps, type UndoStep } from './undo-plan.js';
-import type { Selection } from './undo-selection.js';
+import { undoSteps, type UndoStep } from '../../backup/undo/plan.js';
+import type { Selection } from '../../backup/undo/selection.js';
 
 export interface SourceFlags extends ClientFlags {
   readonly to: Target;

@@ -12,11 +12,11 @@ import { callAnyReplica } from '../member/calls.js';
 import { refused } from '../shards/calls.js';
 import { fileFailure } from '../snapshot/commands.js';
 import type { Terminal } from '../terminal.js';
-import { inCreationOrder } from './undo-plan.js';
+import { inCreationOrder } from '../../backup/undo/plan.js';
 import { UndoReport } from './undo-report.js';
-import { Selection } from './undo-selection.js';
+import { Selection } from '../../backup/undo/selection.js';
 import { readUndo, type SourceFlags, type Undo } from './undo-source.js';
-import { preview, UndoWriter } from './undo-write.js';
+import { preview, UndoWriter } from '../../backup/undo/write.js';
 
 interface UndoFlags extends SourceFlags {
   readonly exact?: readonly string[];

@@ -1,12 +1,12 @@
 import { fromBinaryString } from '../../runtime/bytes.js';
 import { printable } from '../../runtime/printable.js';
-import type { LatestState } from '../../server/archive/latest.js';
+import type { LatestState } from '../../backup/archive/latest.js';
 import { exitCodes, type ExitCode } from '../errors.js';
 import { counted, formatLongDuration } from '../format.js';
 import { alignColumns, joinLines } from '../layout.js';
 import { keyFields, keyText } from '../shards/calls.js';
 import { printResult, type Terminal } from '../terminal.js';
-import type { Comparison } from './rehearsal.js';
+import type { Comparison } from '../../backup/restore/rehearsal.js';
 import { formatTime } from './time.js';
 import { uncertaintyWarnings } from './uncertainty.js';
 

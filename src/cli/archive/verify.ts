@@ -3,19 +3,19 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Command } from 'commander';
 import { errorMessage } from '../../runtime/errors.js';
-import type { Archive } from '../../server/archive/archive.js';
-import { LatestStates } from '../../server/archive/latest.js';
+import type { Archive } from '../../backup/archive/archive.js';
+import { LatestStates } from '../../backup/archive/latest.js';
 import { call, type ClientFlags } from '../client.js';
 import { CommandFailure, storageFailure, type ExitCode } from '../errors.js';
 import { formatSize } from '../format.js';
 import { refused } from '../shards/calls.js';
 import { exists, fileFailure, withProgress, type ShowProgress } from '../snapshot/commands.js';
 import type { Terminal } from '../terminal.js';
-import { hasReason, liveStates } from './key-states.js';
+import { hasReason, liveStates } from '../../backup/key-states.js';
 import { chooseHistory, isLive, liveHistory, type LiveHistory } from './live-history.js';
 import { openArchive, readAttemptsLimit } from './moment.js';
 import { presentRevision } from './present.js';
-import { Rehearsal } from './rehearsal.js';
+import { Rehearsal } from '../../backup/restore/rehearsal.js';
 import { printVerification, type Verdict, type Verification } from './verify-report.js';
 
 interface VerifyFlags extends ClientFlags {

@@ -8,7 +8,7 @@ import { checkedListing } from '../../replica/membership/handshake-wire.js';
 import type { MemberListing } from '../../replica/membership/handshake.js';
 import { formatAddress, parseAddress } from '../../rpc/address.js';
 import { parseGoDuration } from '../../runtime/go-duration.js';
-import type { BackupOptions } from '../../server/backups.js';
+import type { BackupOptions } from '../../backup/schedule.js';
 import { replicaConfig, type FurtherListener, type ReplicaConfig } from '../../server/config.js';
 import {
   bcryptCosts,

@@ -8,7 +8,7 @@ import { describeSystemError } from '../../runtime/errors.js';
 import { defaultEngine, version as synodVersion } from '../../server/defaults.js';
 import { excludeEtcd } from '../../nodejs/directory.js';
 import { newMemberDirectory } from '../../server/layout.js';
-import { restoreSnapshot, type RestoreOptions } from '../../server/restore/restore.js';
+import { restoreSnapshot, type RestoreOptions } from '../../backup/restore/restore.js';
 import { exitCodes, storageFailure, wrongUsage, type ExitCode } from '../errors.js';
 import { formatSize } from '../format.js';
 import { fileFailure, withProgress, type ShowProgress } from '../snapshot/commands.js';

@@ -1,5 +1,5 @@
 import type { SalvageReport } from '../../replica/directory/salvage.js';
-import { saveSurvivors, type SavedSurvivors } from '../../server/directory-snapshot.js';
+import { saveSurvivors, type SavedSurvivors } from '../../backup/save-directory.js';
 import { majorityOf } from '../../status/quorum.js';
 import { CommandFailure, exitCodes, type ExitCode } from '../errors.js';
 import { counted } from '../format.js';

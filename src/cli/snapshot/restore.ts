@@ -1,7 +1,7 @@
 import { stat } from 'node:fs/promises';
 import { peerAddressOf } from '../../server/addresses.js';
-import { restoreSnapshot } from '../../server/restore/restore.js';
-import { savedGroups } from '../../server/restore/selection.js';
+import { restoreSnapshot } from '../../backup/restore/restore.js';
+import { savedGroups } from '../../backup/restore/selection.js';
 import type { MemberOption } from '../../server/members.js';
 import { replicaAddresses } from '../dev/command.js';
 import { firstNames, listDirectory, replicaDirectory, writeClusterConfig } from '../dev/directory.js';

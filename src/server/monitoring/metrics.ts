@@ -4,7 +4,7 @@ import { AggregatorRegistry } from 'prom-client';
 import type { Space } from '../../replica/service-backend.js';
 import type { PeerStatus, ReplicaStatus } from '../../replica/status.js';
 import { expiriesOf } from '../../tls/credentials.js';
-import type { Backups } from '../backups.js';
+import type { Backups } from '../../backup/schedule.js';
 import { buildInfo } from '../build-info.js';
 import type { ReplicaTls } from '../tls.js';
 import type { CallCounters, MethodCounters } from './call-counters.js';

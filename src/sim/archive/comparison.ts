@@ -1,6 +1,6 @@
 // Compares a restored state with the model. Each function describes the first difference, or returns undefined.
 
-import type { Uncertainty } from '../../server/archive/replay.js';
+import type { Uncertainty } from '../../backup/archive/replay.js';
 import { unknownLeaseTtlSeconds } from '../../state/limits.js';
 import type { Auth } from '../../state/auth/auth.js';
 import type { Version } from '../../state/mvcc/version.js';

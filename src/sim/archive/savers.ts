@@ -1,6 +1,6 @@
 import type { Replica } from '../../replica/replica.js';
 import type { Logger } from '../../runtime/logger.js';
-import { Backups, type BackupOptions } from '../../server/backups.js';
+import { Backups, type BackupOptions } from '../../backup/schedule.js';
 import type { SimulatedProcess } from '../core/process.js';
 import type { Simulation } from '../core/simulation.js';
 import { backupDirectory, SimulatedFiles } from './files.js';

@@ -11,7 +11,7 @@ import {
 } from '../../../gen/etcdserverpb/rpc.js';
 import { hashToken } from '../../../src/api/access/policy.js';
 import { startReplica } from '../../../src/server/start-replica.js';
-import { restoreSnapshot } from '../../../src/server/restore/restore.js';
+import { restoreSnapshot } from '../../../src/backup/restore/restore.js';
 import { startLocalCluster, type LocalCluster } from '../../support/local-cluster.js';
 import { hangLimitMs } from '../../support/run-settings.js';
 import { until } from '../../support/until.js';

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { SnapshotServiceService } from '../../../gen/synod/snapshot/v1/snapshot.js';
 import { exitCodes } from '../../../src/cli/errors.js';
 import { startReplica } from '../../../src/index.js';
-import { restoreSnapshot } from '../../../src/server/restore/restore.js';
+import { restoreSnapshot } from '../../../src/backup/restore/restore.js';
 import { backupFile, fixturesDirectory } from '../../compatibility/fixture.js';
 import { temporaryDirectory } from '../../processes/temporary-directory.js';
 import { untilAllServe } from '../../support/all-serve.js';

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { range } from '../../api/etcd/etcd-client.js';
 import { flaggedCluster } from '../../processes/flagged-cluster.js';
-import { archivedThrough } from '../../server/archive/archived-cluster.js';
+import { archivedThrough } from '../../backup/archive/archived-cluster.js';
 import { runProgram } from '../../support/etcd-members.js';
 import { stopProcesses, TestProcess } from '../../support/process.js';
 import { runClient } from '../../support/run-client.js';

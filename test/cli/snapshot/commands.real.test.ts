@@ -3,8 +3,8 @@ import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promis
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { SnapshotServiceService as definition } from '../../../gen/synod/snapshot/v1/snapshot.js';
-import { SnapshotError } from '../../../src/server/restore/errors.js';
-import { restoreSnapshot } from '../../../src/server/restore/restore.js';
+import { SnapshotError } from '../../../src/backup/restore/errors.js';
+import { restoreSnapshot } from '../../../src/backup/restore/restore.js';
 import { startReplica } from '../../../src/server/start-replica.js';
 import { freePorts } from '../../support/free-ports.js';
 import { startLocalCluster, type LocalCluster } from '../../support/local-cluster.js';

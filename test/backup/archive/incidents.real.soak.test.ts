@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { KVService, LeaseService } from '../../../gen/etcdserverpb/rpc.js';
 import { startReplica } from '../../../src/index.js';
 import { peerAddressOf } from '../../../src/server/addresses.js';
-import { Archive } from '../../../src/server/archive/archive.js';
+import { Archive } from '../../../src/backup/archive/archive.js';
 import { put, range } from '../../api/etcd/etcd-client.js';
 import { etcdAt, eventually } from '../../api/shards/three-groups.js';
 import { runCommandLine } from '../../cli/fake-terminal.js';

@@ -1,15 +1,15 @@
 /** Lists of keys in their order, from a cluster or from files, which are compared without holding them in memory. */
 
 import { tmpdir } from 'node:os';
-import type { Clerk } from '../../client/clerk.js';
-import { ClerkError } from '../../client/errors.js';
-import type { ListOptions } from '../../client/store-client.js';
-import type { Keys } from '../../client/store.js';
-import { ExternalSort } from '../../nodejs/external-sort.js';
-import { toBinaryString } from '../../runtime/bytes.js';
-import { checkInterruption, describeSystemError } from '../../runtime/errors.js';
-import { SnapshotError } from '../../server/restore/errors.js';
-import type { SavedFile } from '../../server/restore/reader.js';
+import type { Clerk } from '../client/clerk.js';
+import { ClerkError } from '../client/errors.js';
+import type { ListOptions } from '../client/store-client.js';
+import type { Keys } from '../client/store.js';
+import { ExternalSort } from '../nodejs/external-sort.js';
+import { toBinaryString } from '../runtime/bytes.js';
+import { checkInterruption, describeSystemError } from '../runtime/errors.js';
+import { SnapshotError } from './restore/errors.js';
+import type { SavedFile } from './restore/reader.js';
 
 /** The key and the value are binary strings. */
 export interface KeyState {

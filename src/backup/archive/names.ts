@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { nodeFiles } from '../../etcd-data/file.js';
 import type { Files } from '../../runtime/files.js';
-import type { BackupHost } from '../backup-host.js';
+import type { BackupHost } from '../host.js';
 
 export const suffixes = { backup: '.db', revisions: '.revisions' } as const;
 

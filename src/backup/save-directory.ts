@@ -12,10 +12,10 @@ import type { Slot } from '../replicated-log/ids.js';
 import { backupProblem } from '../state/shards/holdings.js';
 import { silentLogger } from '../runtime/logger.js';
 import { beginSnapshotFile } from '../storage/snapshots/files.js';
-import { engineNamed } from './engines.js';
-import { findState, lockFiles } from './layout.js';
+import { engineNamed } from '../server/engines.js';
+import { findState, lockFiles } from '../server/layout.js';
 import { SnapshotError } from './restore/errors.js';
-import { saveForEtcd, type SnapshotFormat } from './snapshot-save.js';
+import { saveForEtcd, type SnapshotFormat } from './save.js';
 
 export interface SnapshotOutput {
   readonly path: string;

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { join } from 'node:path';
-import { Archive } from '../../../src/server/archive/archive.js';
+import { Archive } from '../../../src/backup/archive/archive.js';
 import { put, puts, remove, txn } from '../../api/etcd/etcd-client.js';
 import { flaggedCluster } from '../../processes/flagged-cluster.js';
 import { hangLimitMs } from '../../support/run-settings.js';

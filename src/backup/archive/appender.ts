@@ -1,8 +1,8 @@
 import { Opening } from '../../../gen/synod/archive/v1/archive.js';
 import { directoryMode } from '../../nodejs/directory.js';
 import type { OpenFile } from '../../runtime/files.js';
-import type { WrittenFile } from '../backup-health.js';
-import type { BackupHost } from '../backup-host.js';
+import type { WrittenFile } from '../health.js';
+import type { BackupHost } from '../host.js';
 import { pathOf, suffixes, type FileNames, type Stamp } from './names.js';
 import { archiveFormat, encodeRecord } from './records.js';
 

@@ -20,7 +20,7 @@ import { tallyFor } from '../state/mvcc/tally.js';
 import { backupProblem } from '../state/shards/holdings.js';
 import { beginSnapshotFile, type SnapshotFileWriter } from '../storage/snapshots/files.js';
 import { SnapshotError } from './restore/errors.js';
-import { withScratchState } from './scratch-state.js';
+import { withScratchState } from '../server/scratch-state.js';
 
 export type SnapshotFormat = 'synod' | 'etcd';
 

@@ -4,12 +4,12 @@ import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { ExternalSort } from '../../nodejs/external-sort.js';
 import { defaultEngine } from '../../server/defaults.js';
-import { saveDirectory } from '../../server/directory-snapshot.js';
-import { SnapshotError } from '../../server/restore/errors.js';
-import type { SavedFile } from '../../server/restore/reader.js';
-import { restoreSnapshot } from '../../server/restore/restore.js';
-import { openSavedFile } from '../../server/restore/saved-file.js';
-import { aligned, bytesOfState, savedStates, type KeyState, type States } from './key-states.js';
+import { saveDirectory } from '../save-directory.js';
+import { SnapshotError } from './errors.js';
+import type { SavedFile } from './reader.js';
+import { restoreSnapshot } from './restore.js';
+import { openSavedFile } from './saved-file.js';
+import { aligned, bytesOfState, savedStates, type KeyState, type States } from '../key-states.js';
 
 export interface Difference {
   /** A binary string. */

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { seededRandom } from '../../src/runtime/random.js';
-import { BackgroundCommits } from '../../src/server/restore/commits.js';
+import { BackgroundCommits } from '../../src/backup/restore/commits.js';
 import { SimulatedDisk } from '../../src/sim/disk/disk.js';
 import { NoSpaceError } from '../../src/storage/disk.js';
 import { bytesOf, PairedStates } from '../replica/state-file/paired-states.js';

@@ -1,5 +1,5 @@
 import { ExternalSort } from '../../nodejs/external-sort.js';
-import { aligned, bytesOfState, type KeyState, type States } from './key-states.js';
+import { aligned, bytesOfState, type KeyState, type States } from '../key-states.js';
 import { namespaceKey } from './kubernetes.js';
 
 /** What an undo does with a key that differs from its target. */

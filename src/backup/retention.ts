@@ -14,7 +14,7 @@ import { hasCode } from '../runtime/errors.js';
 import type { Files } from '../runtime/files.js';
 import { backupPathOf, compareStamps, suffixes, type FileNames, type NamedFile } from './archive/names.js';
 import { continues, readSegment, type Segment } from './archive/segment.js';
-import type { BackupWatch } from './backup-watch.js';
+import type { BackupWatch } from './watch.js';
 import { heldRevision } from './restore/reader.js';
 import { savedOpening } from './restore/saved-file.js';
 

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { mkdir, readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { KVService } from '../../gen/etcdserverpb/rpc.js';
-import { loadSnapshot } from '../../src/server/restore/load.js';
+import { loadSnapshot } from '../../src/backup/restore/load.js';
 import { startReplica } from '../../src/server/start-replica.js';
 import { put } from '../api/etcd/etcd-client.js';
 import { temporaryDirectory } from '../processes/temporary-directory.js';

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
-import { Archive } from '../../src/server/archive/archive.js';
-import type { BackupOptions } from '../../src/server/backups.js';
+import { Archive } from '../../src/backup/archive/archive.js';
+import type { BackupOptions } from '../../src/backup/schedule.js';
 import { ArchivedCluster } from '../../src/sim/archive/cluster.js';
 import { backupDirectory } from '../../src/sim/archive/files.js';
 import { Savers } from '../../src/sim/archive/savers.js';

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { join } from 'node:path';
 import { startReplica } from '../../../src/index.js';
 import { peerAddressOf } from '../../../src/server/addresses.js';
-import { Archive } from '../../../src/server/archive/archive.js';
+import { Archive } from '../../../src/backup/archive/archive.js';
 import { EtcdClient, range } from '../../api/etcd/etcd-client.js';
 import { runCommandLine } from '../../cli/fake-terminal.js';
 import { untilAllServe } from '../../support/all-serve.js';

@@ -5,11 +5,11 @@ import type { Logger } from '../runtime/logger.js';
 import { rootGroup } from '../state/shards/map.js';
 import { Archiver, type ArchiverOptions } from './archive/archiver.js';
 import { FileNames, ownerOf, pathOf, stampLeadLimitMs, suffixes } from './archive/names.js';
-import { BackupDirectory, type OwnBackup } from './backup-directory.js';
-import { BackupHealth, type RestorableMoment } from './backup-health.js';
-import { realHost } from './backup-host.js';
-import { failureFields, isOutOfSpace } from './backup-space.js';
-import { BackupWatch } from './backup-watch.js';
+import { BackupDirectory, type OwnBackup } from './retention.js';
+import { BackupHealth, type RestorableMoment } from './health.js';
+import { realHost } from './host.js';
+import { failureFields, isOutOfSpace } from './space.js';
+import { BackupWatch } from './watch.js';
 import { heldRevision } from './restore/reader.js';
 
 export interface BackupOptions {

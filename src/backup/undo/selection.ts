@@ -1,7 +1,7 @@
 import type { Clerk } from '../../client/clerk.js';
 import type { ListOptions } from '../../client/store-client.js';
 import { printable } from '../../runtime/printable.js';
-import { binaryOf, compareKeys, liveStates, type KeyOrPrefix, type KeyState } from './key-states.js';
+import { binaryOf, compareKeys, liveStates, type KeyOrPrefix, type KeyState } from '../key-states.js';
 import { isInNamespace, kindFolders, namespaceKey, registry } from './kubernetes.js';
 
 /** Returns the ranges in the order of their keys, without those that another one contains. */

@@ -9,8 +9,8 @@ import type { CallLimits } from '../../client/retry-loop.js';
 import type { Step, Transaction } from '../../client/store.js';
 import type { UnitNamer } from '../../client/units.js';
 import { fromBinaryString } from '../../runtime/bytes.js';
-import { hasReason } from './key-states.js';
-import { bytesOfStep, isWrite, type UndoStep } from './undo-plan.js';
+import { hasReason } from '../key-states.js';
+import { bytesOfStep, isWrite, type UndoStep } from './plan.js';
 
 export type Outcome = UndoStep['action'] | 'lease-ended' | 'too-large';
 export type Report = (key: string, outcome: Outcome) => Promise<void>;

@@ -1,8 +1,8 @@
 import { expect } from 'chai';
 import { Readable } from 'node:stream';
-import { savedStates } from '../../src/cli/archive/key-states.js';
-import { explained } from '../../src/server/restore/errors.js';
-import type { SavedFile } from '../../src/server/restore/reader.js';
+import { savedStates } from '../../src/backup/key-states.js';
+import { explained } from '../../src/backup/restore/errors.js';
+import type { SavedFile } from '../../src/backup/restore/reader.js';
 
 describe('the keys of a backup', () => {
   it('name the temporary directory, and not the backup, if they cannot be sorted there', async () => {
