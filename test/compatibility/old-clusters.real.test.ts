@@ -11,7 +11,8 @@ import { current } from './software.js';
 describe('a killed cluster with a state of many chunks', () => {
   const formats = isExhaustive ? allFormats : releasedFormats;
   for (const [index, format] of formats.entries()) {
-    const engines = votingEngines.filter((_, at) => isExhaustive || at === (seed + index) % 2);
+    // old-formats opens each format with both engines, and `make compat` takes both through these steps.
+    const engines = votingEngines.filter((_, at) => at === (seed + index) % 2);
     for (const engine of engines) {
       it(`opens whole and stays usable, and so does its backup: ${format}, ${engine}`, async () => {
         const directory = await temporaryDirectory();

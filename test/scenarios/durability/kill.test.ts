@@ -20,24 +20,12 @@ const pause: Fault = async (cluster, random) => {
   for (const id of ids) cluster.replica(id).kill('SIGCONT');
 };
 
-const faults = [
-  ['All replicas killed at once', killAll],
-  ['One replica killed at a time', killOne],
-  ['Replicas stopped and continued', pause],
-] as const;
-
 describe('durability', () => {
-  if (isExhaustive) {
-    for (const [title, fault] of faults) {
-      onEachEngine(title, ({ engine, random, observe }) =>
-        runWithFaults({ engine, settings: {}, faults: repeated(fault, roundCount), random, observe }),
-      );
-    }
-  } else {
-    // Starts of processes take most of the time, so the faults share a cluster.
-    onEachEngine('Replicas killed and stopped', ({ engine, random, observe }) => {
-      const each = shuffled(faults, random).map(([, fault]) => fault);
-      return runWithFaults({ engine, settings: {}, faults: each, random, observe });
-    });
-  }
+  // Starts of processes take most of the time, so the faults share a cluster.
+  onEachEngine('Replicas killed and stopped', ({ engine, random, observe }) => {
+    const faults = [killAll, killOne, pause].flatMap((fault) =>
+      repeated(fault, isExhaustive ? roundCount : 1),
+    );
+    return runWithFaults({ engine, settings: {}, faults: shuffled(faults, random), random, observe });
+  });
 });
