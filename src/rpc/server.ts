@@ -14,6 +14,7 @@ import { CredentialsError } from '../tls/credentials.js';
 import { createTlsListener, type ListenerTls } from '../tls/listener.js';
 import { formatAddress, type Address } from './address.js';
 import { ByteCounter } from './byte-counter.js';
+import { recordCertificateName } from './certificate-name.js';
 import { receiveLimitBytes } from './channel.js';
 import { probe } from './connect.js';
 import { limitHandshakes } from './handshake-limit.js';
@@ -220,9 +221,10 @@ export class Server {
 
   async #createListener(tls: ListenerTls | undefined, only: Traffic | undefined): Promise<NetServer> {
     if (tls === undefined) return createServer({ noDelay: true }, (socket) => this.#accept(socket, only));
-    const listener = await createTlsListener(tls, (socket, refusal) =>
-      this.#acceptSecured(socket, refusal, only),
-    );
+    const listener = await createTlsListener(tls, (socket, refusal) => {
+      if (refusal === undefined) recordCertificateName(socket);
+      this.#acceptSecured(socket, refusal, only);
+    });
     limitHandshakes(listener, this.#handshakes);
     return listener;
   }

@@ -1,4 +1,4 @@
-import { createPrivateKey, X509Certificate } from 'node:crypto';
+import { constants, createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { createSecureContext, type SecureContext } from 'node:tls';
 import { errorMessage } from '../runtime/errors.js';
@@ -74,7 +74,11 @@ export function checkCredentials(pem: Pem, paths: CredentialPaths, now = new Dat
   }
   try {
     // Each certificate of the CA file is a trust anchor, also an intermediate one.
-    const context = createSecureContext({ ...pem, allowPartialTrustChain: ca !== undefined });
+    const context = createSecureContext({
+      ...pem,
+      allowPartialTrustChain: ca !== undefined,
+      secureOptions: constants.SSL_OP_NO_RENEGOTIATION,
+    });
     return { pem, context, certificate, authorities };
   } catch (error) {
     const files = [identity?.cert, identity?.key, paths.ca].filter((path) => path !== undefined);

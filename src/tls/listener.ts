@@ -79,8 +79,11 @@ export async function createTlsListener(
   return server;
 }
 
-/** Without tickets, each connection proves its certificate anew. */
-const contextOptions = ({ pem }: Credentials) => ({ ...pem, secureOptions: constants.SSL_OP_NO_TICKET });
+/** Without tickets, each connection proves its certificate anew. Only the first handshake is verified, so there must be no second. */
+const contextOptions = ({ pem }: Credentials) => ({
+  ...pem,
+  secureOptions: constants.SSL_OP_NO_TICKET | constants.SSL_OP_NO_RENEGOTIATION,
+});
 
 /**
  * Makes each certificate of the CA file a trust anchor. A server of Node.js drops the option `allowPartialTrustChain`, and accepts

@@ -1,8 +1,8 @@
 import { CallError } from '../../rpc/call-error.js';
+import { certificateName } from '../../rpc/certificate-name.js';
 import { loginKey } from '../../rpc/metadata.js';
 import type { MethodContext } from '../call/context.js';
 import type { AccessFile } from './access-file.js';
-import { certificateName } from './certificate.js';
 import type { Policy, User } from './policy.js';
 import { Rights } from './rights.js';
 import { storedName, type StoredUsers } from './stored-users.js';

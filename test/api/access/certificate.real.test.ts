@@ -9,6 +9,7 @@ import { AccessFile } from '../../../src/api/access/access-file.js';
 import { parsePolicy } from '../../../src/api/access/policy-document.js';
 import { toEtcdError } from '../../../src/api/etcd/errors.js';
 import { unary } from '../../../src/api/method.js';
+import { recordCertificateName } from '../../../src/rpc/certificate-name.js';
 import { Server as RpcServer } from '../../../src/rpc/server.js';
 import { mount } from '../../../src/server/services/mount.js';
 import { GrpcServer } from '../../../src/grpc-server/server.js';
@@ -52,7 +53,10 @@ describe('the certificate of a client', () => {
       requestCert: true,
       rejectUnauthorized: false,
     };
-    listener = createServer(options, (socket) => grpc.accept(socket)).listen(0, '127.0.0.1');
+    listener = createServer(options, (socket) => {
+      recordCertificateName(socket);
+      grpc.accept(socket);
+    }).listen(0, '127.0.0.1');
     await once(listener, 'listening');
   });
   afterEach(async () => {

@@ -1,0 +1,16 @@
+import type { PeerCertificate, TLSSocket } from 'node:tls';
+
+const names = new WeakMap<object, string>();
+
+/** The common name of the certificate that the client of a connection has proven to own; undefined without one. */
+export const certificateName = (socket: object): string | undefined => names.get(socket);
+
+/** Must be called in the turn in which the certificate is verified, so that the name is that of the same certificate. */
+export function recordCertificateName(socket: TLSSocket): void {
+  // False if no certificate was requested, or if its chain does not end at the configured authority.
+  if (!socket.authorized) return;
+  const certificate: Partial<PeerCertificate> = socket.getPeerCertificate();
+  const name = certificate.subject?.CN;
+  // A certificate with several names has an array.
+  if (typeof name === 'string') names.set(socket, name);
+}
