@@ -27,7 +27,13 @@ async function logIn(channel: Client, name: string, password: string): Promise<s
     const { code, message } = toCallError(error);
     if (code === 'FAILED_PRECONDITION') return undefined;
     const isFinal = message.includes('authentication failed') || code === 'UNIMPLEMENTED';
-    throw Object.assign(new Error(message), { code: isFinal ? status.UNAUTHENTICATED : status.UNAVAILABLE });
+    const hasStrayBlanks = message.includes('invalid user ID or password') && password !== password.trim();
+    const hint = hasStrayBlanks
+      ? '; the password begins or ends with a space or a line break, which counts as part of it'
+      : '';
+    throw Object.assign(new Error(message + hint), {
+      code: isFinal ? status.UNAUTHENTICATED : status.UNAVAILABLE,
+    });
   }
 }
 

@@ -14,6 +14,7 @@ import { temporaryDirectory, type TemporaryDirectory } from '../processes/tempor
 import { startLocalCluster, type LocalCluster } from '../support/local-cluster.js';
 import { freePorts } from '../support/free-ports.js';
 import { rejection } from '../support/rejection.js';
+import { runClient } from '../support/run-client.js';
 import { hangLimitMs } from '../support/run-settings.js';
 import { until } from '../support/until.js';
 import { callAt, enableAuth, loggedIn, newUser, passwordOf } from '../support/users.js';
@@ -72,6 +73,22 @@ describe('users of the Auth API', () => {
       );
       expect(message).to.include('invalid user ID or password');
     });
+
+  it('get a hint if their password file has stray blanks', async () => {
+    const address = await start();
+    await enableAuth(callAt(address));
+    for (const ending of [' \n', '\n\n', 'x\n']) {
+      const login = [
+        '--user',
+        'shop',
+        '--password-file',
+        await saved('password', passwordOf('shop') + ending),
+      ];
+      const { stderr } = await runClient(['get', 'shop/a', '--endpoints', address, ...login]);
+      expect(stderr).to.include('invalid user ID or password');
+      expect(stderr.includes('ends with a space or a line break'), stderr).to.equal(ending !== 'x\n');
+    }
+  });
 
   it('have the same permissions in the command, the gateway and the page', async () => {
     const address = await start();
