@@ -133,9 +133,9 @@ export class Connection implements StreamHost {
     for (const stream of this.streams.values()) if (!stream.isUpload()) stream.widen();
   }
 
-  /** The client has made no call yet. */
-  get isUnused(): boolean {
-    return this.lastStreamId === 0;
+  /** When the connection last became idle; 0 if it has had no call. */
+  get lastUseMs(): number {
+    return this.streams.lastUseMs;
   }
 
   /** No call is running. */

@@ -160,7 +160,7 @@ export class GrpcServer {
 
   /**
    * Whether one more connection can be served. At the limit, closes the oldest connection of HTTP/1.1, or else the oldest that has
-   * never made a call, or else the oldest without a running one.
+   * never made a call, or else the one that has been idle the longest.
    */
   private makeRoom(): boolean {
     if (this.openSockets < this.maxConnections) return true;
@@ -172,11 +172,8 @@ export class GrpcServer {
     }
     let idle: Connection | undefined;
     for (const connection of this.connections) {
-      if (!connection.isIdle) continue;
-      idle ??= connection;
-      if (!connection.isUnused) continue;
-      idle = connection;
-      break;
+      if (connection.isIdle && connection.lastUseMs < (idle?.lastUseMs ?? Infinity)) idle = connection;
+      if (idle?.lastUseMs === 0) break;
     }
     idle?.giveUp();
     return idle !== undefined;

@@ -15,6 +15,8 @@ export interface CallMemory {
 
 /** The open streams of a connection, and the ids of those that the server ended first. */
 export class StreamTable {
+  /** When the last open stream ended; 0 before the first. */
+  lastUseMs = 0;
   private open = new Map<number, Stream>();
   private additions = 0;
   private readonly abandoned = new Set<number>();
@@ -56,7 +58,9 @@ export class StreamTable {
   }
 
   delete(stream: Stream): void {
-    if (this.open.delete(stream.id)) this.count(-stream.memoryBytes);
+    if (!this.open.delete(stream.id)) return;
+    this.count(-stream.memoryBytes);
+    if (this.open.size === 0) this.lastUseMs = performance.now();
   }
 
   private count(bytes: number): void {

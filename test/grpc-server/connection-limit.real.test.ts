@@ -32,6 +32,17 @@ describe('the limit of connections', () => {
     expect(counts.reached).to.equal(3);
   });
 
+  it('keeps an old connection that was used after a newer one', async () => {
+    const { connect } = start(2);
+    const clients = [1, 2].map(() => connect(preface, settings, unaryRequest(1, '/echo/unary')));
+    for (const client of clients) await client.statusOf(1);
+    clients[0]!.socket.write(unaryRequest(3, '/echo/unary'));
+    await clients[0]!.statusOf(3);
+    connect(preface, settings);
+    await until('one is closed', hangLimitMs, () => clients.find(({ isClosed }) => isClosed));
+    expect(clients.map(({ isClosed }) => isClosed)).to.deep.equal([false, true]);
+  });
+
   it('closes a connection of HTTP/1.1 first, and the others when the server closes', async () => {
     const { server, connect } = start(3);
     const unused = connect(preface, settings);
