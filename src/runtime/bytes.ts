@@ -27,6 +27,10 @@ export const fromBinaryString = (text: string): Buffer => Buffer.from(text, 'lat
 /** In V8, a slice of a binary string keeps the whole string in memory, and this copy does not. */
 export const copyOf = (text: string): string => toBinaryString(fromBinaryString(text));
 
+/** The beginning of any string, which can be stored without keeping the rest in memory. */
+export const beginningOf = (text: string, length: number): string =>
+  text.length <= length ? text : structuredClone(text.slice(0, length));
+
 export const readBinaryString = (source: Buffer, start: number, end: number): string =>
   start < end ? latin1Slice.call(source, start, end) : '';
 

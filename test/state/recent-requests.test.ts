@@ -5,6 +5,7 @@ import { KeyValueStateMachine } from '../../src/state/machine.js';
 import type { Command } from '../../src/state/operation.js';
 import { RecentRequests } from '../../src/state/recent-requests.js';
 import { identityOf } from '../../src/state/writes/write-identity.js';
+import { settledHeapBytes } from '../scenarios/heap.js';
 import { deleteCommand, named, session, writeCommand } from '../support/commands.js';
 import { applyEach, applyNext, chunksOf, digestHex, install } from '../support/key-value-states.js';
 
@@ -36,6 +37,19 @@ describe('a write with a request id', () => {
     applyEach(machine, [...opened, writeCommand(session(1, 1), 'put', 'k', first), putHash(2)]);
     const copy = install(newMachine(), chunksOf(machine));
     expect(applyNext(copy, putHash(3))).to.deep.equal({ kind: 'put-hash', previousValue: first });
+  });
+
+  it('does not keep a long key in memory', async () => {
+    const machine = newMachine();
+    applyEach(machine, opened);
+    const beforeBytes = await settledHeapBytes();
+    for (let count = 1; count <= 2000; count += 1)
+      applyNext(
+        machine,
+        named(deleteCommand(session(1, count, count - 1), 'k'.repeat(20_000)), `id-${count}`),
+      );
+    expect((await settledHeapBytes()) - beforeBytes).to.be.below(10e6);
+    expect(machine.applied).to.be.above(2000);
   });
 
   it('applies to operations on the versioned store', () => {

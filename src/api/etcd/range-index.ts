@@ -1,3 +1,4 @@
+import { beginningOf } from '../../runtime/bytes.js';
 import { contains, unlimited, type KeyRange } from '../../state/mvcc/key-range.js';
 import { TextMap } from '../../runtime/text-map.js';
 
@@ -22,7 +23,7 @@ function commonPrefix(key: string, end: string): string {
   if (end === unlimited) return '';
   let length = 0;
   while (length < key.length && key.charCodeAt(length) === end.charCodeAt(length)) length += 1;
-  return key.slice(0, length);
+  return beginningOf(key, length);
 }
 
 /**

@@ -1,4 +1,5 @@
 import type { Sample } from '../../../gen/synod/group/v1/group.js';
+import { beginningOf } from '../../runtime/bytes.js';
 import type { Random } from '../../runtime/random.js';
 import { borderLimitBytes } from '../../state/shards/spans.js';
 
@@ -15,7 +16,7 @@ export class RequestSampler {
     if (!key) return;
     const { requests, keys } = this.#sample;
     const index = requests < sampleKeys ? requests : this.random.below(requests + 1);
-    if (index < sampleKeys) keys[index] = key.slice(0, borderLimitBytes);
+    if (index < sampleKeys) keys[index] = beginningOf(key, borderLimitBytes);
     this.#sample.requests += 1;
     this.total += 1;
   }

@@ -4,6 +4,7 @@
  * All replicas must reach the same result, so the order of the chain is part of every state version (R14).
  */
 
+import { beginningOf } from '../../runtime/bytes.js';
 import type { Sliced } from '../../runtime/time-slices.js';
 import { leaseDenial, type Issuer } from '../administration.js';
 import { authChangeItems } from '../auth/auth.js';
@@ -179,7 +180,8 @@ function recordRequest(
   // The write is repeated if this group only had not adopted the lease.
   const lacksLease = result.kind === 'stored' && result.outcome === 'lease-not-found';
   if (lacksLease && state.administration.sharding?.map?.hasLanes === true) return;
-  const key = state.version.hasShards ? firstKeyOf(operation)?.slice(0, borderLimitBytes) : undefined;
+  const firstKey = state.version.hasShards ? firstKeyOf(operation) : undefined;
+  const key = firstKey === undefined ? undefined : beginningOf(firstKey, borderLimitBytes);
   state.requests.record(id, identity, result, key, state.version.hasOwners ? owner : noOwner);
 }
 
