@@ -1,6 +1,7 @@
 import { join } from 'node:path';
 import { peerAddressOf } from '../../src/server/addresses.js';
 import { freePorts } from '../support/free-ports.js';
+import { saveOldState } from '../support/old-state.js';
 import { SynodProcess } from './process.js';
 import { Replica } from './replica.js';
 import type { Verdict } from './verdict.js';
@@ -10,6 +11,8 @@ export interface ClusterSettings {
   readonly dataPath: string;
   readonly engine: string;
   readonly logsPath: string;
+  /** Whether the first group begins at a high slot and revision. */
+  readonly isOld: boolean;
   /** Flags of all replicas. */
   readonly flags: readonly string[];
 }
@@ -43,16 +46,29 @@ export class Cluster {
   async startGroup(): Promise<Replica[]> {
     const addresses = [await this.reserveAddress(), await this.reserveAddress(), await this.reserveAddress()];
     const peers = addresses.map((address, index) => `${index + 1}=${peerAddressOf(address)}`).join(',');
-    const group = addresses.map((address, index) =>
-      this.serve(`replica-${this.groups.length + 1}.${index + 1}`, address, [
-        '--id',
-        String(index + 1),
-        '--peers',
-        peers,
-        '--engine',
-        this.settings.engine,
-      ]),
-    );
+    const nameOf = (index: number) => `replica-${this.groups.length + 1}.${index + 1}`;
+    const flagsOf = (index: number) => [
+      '--id',
+      `${index + 1}`,
+      '--peers',
+      peers,
+      '--engine',
+      this.settings.engine,
+    ];
+    if (this.settings.isOld && this.groups.length === 0) {
+      const file = this.pathOf('old');
+      await saveOldState(file, 2 ** 32 - 100);
+      for (const index of addresses.keys())
+        await this.run('setup', [
+          'snapshot',
+          'restore',
+          file,
+          '--data-dir',
+          this.pathOf(nameOf(index)),
+          ...flagsOf(index),
+        ]);
+    }
+    const group = addresses.map((address, index) => this.serve(nameOf(index), address, flagsOf(index)));
     this.groups.push(group);
     await Promise.all(group.map((replica) => replica.untilServing()));
     return group;

@@ -54,7 +54,10 @@ export async function runSeed(
   const stopped = once(verdict.signal, 'abort');
   const directory = await temporaryDirectory();
   const { data, durationMs, scale, engine, flags } = plan;
-  const cluster = new Cluster({ checkout, logsPath, engine, flags, dataPath: directory.path }, verdict);
+  const cluster = new Cluster(
+    { checkout, logsPath, engine, flags, isOld: plan.seed % 3 === 2, dataPath: directory.path },
+    verdict,
+  );
   const areLeasesRenewed = plan.names.includes('lease-ends');
   verdict.supervise(
     runSteps(plan, {

@@ -80,8 +80,7 @@ class Replay {
         this.#promise(record.ballot);
         return;
       case 'truncate':
-        for (let slot = record.from; slot < this.#end; slot += 1) this.#values.delete(slot);
-        this.#end = Math.min(this.#end, record.from);
+        this.#truncate(record.from);
         this.#accept(record.ballot);
         return;
       case 'entry':
@@ -109,12 +108,17 @@ class Replay {
 
   /** The values of the slots from `first` to `end`, exclusive. Missing slots are skipped. */
   valuesBetween(first: Slot, end: Slot): Map<Slot, Uint8Array> {
-    const values = new Map<Slot, Uint8Array>();
-    for (let slot = first; slot < end; slot += 1) {
-      const value = this.#values.get(slot);
-      if (value !== undefined) values.set(slot, value);
-    }
-    return values;
+    // Without a snapshot, the range covers the whole life of the cluster.
+    const inside = [...this.#values].filter(([slot]) => slot >= first && slot < end);
+    return new Map(inside.sort(([one], [other]) => one - other));
+  }
+
+  /** The slots of a log can have a wide gap where a snapshot was installed. */
+  #truncate(from: Slot): void {
+    if (this.#end - from <= this.#values.size)
+      for (let slot = from; slot < this.#end; slot += 1) this.#values.delete(slot);
+    else for (const slot of this.#values.keys()) if (slot >= from) this.#values.delete(slot);
+    this.#end = Math.min(this.#end, from);
   }
 
   #promise(ballot: Ballot): void {

@@ -3,6 +3,7 @@ import { KeyValueStateMachine, type KeyValueStateOptions } from '../../state/mac
 import type { WriteOperation } from '../../state/operation.js';
 import { openDataDirectory, type DirectoryOptions } from '../../replica/directory/data-directory.js';
 import type { Replica } from '../../replica/replica.js';
+import { createSnapshot } from '../../state/snapshot/writer.js';
 import type { SimulatedProcess } from '../core/process.js';
 import type { Simulation } from '../core/simulation.js';
 import { SimulatedDisk } from '../disk/disk.js';
@@ -28,6 +29,7 @@ export interface RestoredBackup {
   /** One Put for each entry of the backup. */
   readonly initial: readonly WriteOperation[];
   readonly revisionBump: number;
+  readonly firstSlot: number;
   readonly disks: readonly SimulatedDisk[];
 }
 
@@ -47,12 +49,21 @@ export async function restoreBackup(
   const revisionBump = random.below(2) === 0 ? 0 : defaultRevisionBump;
   if (revisionBump > 0) simulation.counters.add('restores that bump the revision');
   state.beginCluster(revisionBump);
+  // A bumped cluster also skips slots, and soon passes a multiple of 2^32.
+  const { view, through = 0 } = state.snapshot();
+  const firstSlot =
+    revisionBump === 0 ? through + 1 : (Math.round(through / 2 ** 32) + 1) * 2 ** 32 - 1 - random.below(30);
   return {
+    firstSlot,
     revisionBump,
     initial: Array.from(state.store.texts(), ([key, value]) => ({ kind: 'put', key, value })),
     disks: await Promise.all(
       directories.map((directory) =>
-        restoredDisk(simulation, { ...directory, initialSnapshot: state.snapshot() }),
+        restoredDisk(simulation, {
+          ...directory,
+          initialSnapshot:
+            revisionBump === 0 ? state.snapshot() : createSnapshot({ ...view, through: firstSlot - 1 }),
+        }),
       ),
     ),
   };

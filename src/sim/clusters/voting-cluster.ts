@@ -30,7 +30,7 @@ import { InstalledSoftware } from './software.js';
 import { SimulatedApi } from './api.js';
 import { differenceBetween, hostLogger, replicaOf, runningAt, staysDown, type Host } from './voting-host.js';
 import type { VotingClusterOptions } from './voting-options.js';
-import { VotingPeriod } from './voting-period.js';
+import { VotingPeriod, type VotingPeriodOptions } from './voting-period.js';
 
 /** Small enough for compactions of the history within a run. */
 const history = { historyLimits: { historyBytes: 8000, chunkBytes: 500 }, usedHistoryLimitBytes: 12_000 };
@@ -297,7 +297,7 @@ export class VotingCluster implements SimulatedCluster, Operator {
   }
 
   #beginPeriod(
-    start: Pick<Period, 'initial' | 'revisionBump'>,
+    start: Pick<VotingPeriodOptions, 'initial' | 'revisionBump' | 'firstSlot'>,
     clusterId = this.#nextClusterId,
   ): VotingPeriod {
     const period = new VotingPeriod(this.#simulation, {

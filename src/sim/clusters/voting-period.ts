@@ -13,6 +13,8 @@ import type { Period } from '../periods.js';
 import { newSimulatedEngine, type SimulatedEngine } from './simulated-engine.js';
 
 export interface VotingPeriodOptions extends Pick<Period, 'initial' | 'revisionBump'> {
+  /** Default: 0. */
+  readonly firstSlot?: number;
   readonly clusterId: string;
   readonly engine: EngineName;
   readonly members: readonly Member[];
@@ -49,6 +51,7 @@ export class VotingPeriod implements Period {
     const monitorOptions = { voters: this.voters, reportViolation };
     this.engine = newSimulatedEngine(engine, monitorOptions, impostor);
     this.agreement = new AgreementMonitor({
+      firstSlot: options.firstSlot ?? 0,
       reportViolation,
       onApplied: (host, slot, value) => {
         const replica = replicaAt(host);

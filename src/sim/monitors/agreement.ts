@@ -13,6 +13,8 @@ export interface ReplicaObservation {
 }
 
 export interface AgreementOptions {
+  /** A restored cluster has no earlier slots. */
+  readonly firstSlot: Slot;
   readonly reportViolation: (check: string, message: string) => void;
   /** Called for each value when a replica applies it. */
   readonly onApplied: (name: string, slot: Slot, value: Uint8Array) => void;
@@ -51,7 +53,8 @@ export class AgreementMonitor {
       return;
     }
     this.#applied.set(process, applied);
-    for (let slot = (previous ?? -1) + 1; slot <= applied; slot += 1) this.#compareValue(replica, slot);
+    const firstSlot = Math.max(this.#options.firstSlot, (previous ?? -1) + 1);
+    for (let slot = firstSlot; slot <= applied; slot += 1) this.#compareValue(replica, slot);
     this.#compareDigest(replica, applied);
   }
 
