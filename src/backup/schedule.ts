@@ -1,6 +1,7 @@
 import { saveAsEtcd, type EtcdOutput } from '../etcd-data/save.js';
 import { saveKeysAsEtcd } from '../etcd-data/save-keys.js';
 import type { Replica } from '../replica/replica.js';
+import { isDiskFull } from '../runtime/errors.js';
 import type { Logger } from '../runtime/logger.js';
 import { rootGroup } from '../state/shards/map.js';
 import { Archiver, type ArchiverOptions } from './archive/archiver.js';
@@ -8,7 +9,7 @@ import { FileNames, ownerOf, pathOf, stampLeadLimitMs, suffixes } from './archiv
 import { BackupDirectory, type OwnBackup } from './retention.js';
 import { BackupHealth, type RestorableMoment } from './health.js';
 import { realHost } from './host.js';
-import { failureFields, isOutOfSpace } from './space.js';
+import { failureFields } from './space.js';
 import { BackupWatch } from './watch.js';
 import { heldRevision } from './restore/reader.js';
 
@@ -186,7 +187,7 @@ export class Backups {
     } catch (error) {
       if (signal.aborted) return false;
       this.failures += 1;
-      this.#isFull = isOutOfSpace(error);
+      this.#isFull = isDiskFull(error);
       this.#problem = this.#isFull
         ? 'the backup directory is full'
         : 'the backup directory lacks a backup that is due; see backup-failed in the log';

@@ -1,6 +1,4 @@
-import { errorMessage, hasCode } from '../runtime/errors.js';
-
-export const isOutOfSpace = (error: unknown): boolean => hasCode(error, 'ENOSPC') || hasCode(error, 'EDQUOT');
+import { errorMessage, isDiskFull } from '../runtime/errors.js';
 
 const advice =
   'the last restorable backup is never deleted, nor are the files of other replicas and of earlier histories; ' +
@@ -9,5 +7,5 @@ const advice =
 /** The fields with which a failure in the backup directory is logged. */
 export const failureFields = (error: unknown): Record<string, string> => ({
   error: errorMessage(error),
-  ...(isOutOfSpace(error) && { advice }),
+  ...(isDiskFull(error) && { advice }),
 });

@@ -1,9 +1,9 @@
 import { mkdir, open, readdir, rm, unlink } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
-import { errorMessage } from '../runtime/errors.js';
+import { errorMessage, isDiskFull } from '../runtime/errors.js';
 import type { Disk } from '../storage/disk.js';
 import { whenDescriptorsAllow } from './descriptors.js';
-import { codeOf, fileMode, isDiskFull, nodeDisk, syncNodeDirectory } from './disk.js';
+import { codeOf, fileMode, nodeDisk, syncNodeDirectory } from './disk.js';
 
 /** The data directory cannot be used. The message contains the reason and a remedy. */
 export class UnusableDirectory extends Error {
@@ -79,7 +79,7 @@ export async function openDirectory(path: string, syncEntries = syncNodeDirector
     const firstCreated = await makeDirectories(directory);
     await probe(directory);
     for (const created of pathsUpTo(directory, firstCreated ?? directory)) {
-      await syncParent(created, syncEntries);
+      await syncParent(created, firstCreated !== undefined, syncEntries);
     }
   } catch (error) {
     throw unusableDirectory(path, error);
@@ -88,7 +88,7 @@ export async function openDirectory(path: string, syncEntries = syncNodeDirector
 }
 
 /** Returns the first directory that it has created. */
-async function makeDirectories(directory: string): Promise<string | undefined> {
+export async function makeDirectories(directory: string): Promise<string | undefined> {
   try {
     return await mkdir(directory, { recursive: true, mode: directoryMode });
   } catch (error) {
@@ -118,10 +118,16 @@ function pathsUpTo(directory: string, first: string): string[] {
   return directory === first || parent === directory ? [directory] : [directory, ...pathsUpTo(parent, first)];
 }
 
-async function syncParent(directory: string, syncEntries: (path: string) => Promise<void>): Promise<void> {
+async function syncParent(
+  directory: string,
+  isNew: boolean,
+  syncEntries: (path: string) => Promise<void>,
+): Promise<void> {
   try {
     await syncEntries(dirname(directory));
   } catch (error) {
+    // A file system that cannot sync, such as a read-only squashfs, can still have the mount point of a volume.
+    if (!isNew && (codeOf(error) === 'EINVAL' || codeOf(error) === 'EROFS')) return;
     // This process did not create a parent that it may not read, so there is no new entry to sync.
     if (codeOf(error) !== 'EACCES') throw error;
   }

@@ -1,6 +1,7 @@
 import { constants, write as writeToDescriptor } from 'node:fs';
 import { open, readdir, rename, rm, statfs, type FileHandle } from 'node:fs/promises';
 import { join } from 'node:path';
+import { isDiskFull } from '../runtime/errors.js';
 import { NoSpaceError, type Disk, type DiskFile } from '../storage/disk.js';
 import { whenDescriptorsAllow } from './descriptors.js';
 import { loadProblem } from './lmdb/database.js';
@@ -9,10 +10,6 @@ import { openLmdbTable } from './lmdb/table.js';
 /** The code of a system error, such as `ENOENT`. */
 export const codeOf = (error: unknown): unknown =>
   error instanceof Error && 'code' in error ? error.code : undefined;
-
-/** Whether the disk or the user's quota is full. */
-export const isDiskFull = (error: unknown): boolean =>
-  ['ENOSPC', 'EDQUOT'].some((code) => code === codeOf(error));
 
 const translated = (file: string, error: Error): Error =>
   isDiskFull(error) ? Object.assign(new NoSpaceError(file), { cause: error }) : error;

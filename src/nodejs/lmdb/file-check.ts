@@ -1,6 +1,8 @@
-import { existsSync, statfsSync } from 'node:fs';
+import { randomBytes } from 'node:crypto';
+import { existsSync, rmSync, statfsSync, writeFileSync } from 'node:fs';
 import { open } from 'node:fs/promises';
-import { dirname } from 'node:path';
+import { dirname, join } from 'node:path';
+import { isDiskFull } from '../../runtime/errors.js';
 import { TableDamage } from '../../runtime/table.js';
 
 /** An empty file with this suffix marks a table as damaged. */
@@ -49,6 +51,20 @@ const leastFreeBytes = 1024 * 1024;
 export function isNearlyFull(path: string): boolean {
   const { bavail, bsize } = statfsSync(dirname(path));
   return bavail * bsize < leastFreeBytes;
+}
+
+/** The free space of a file system does not show a quota, so this tries a write. A start removes the file if it is left. */
+export function isOverQuota(path: string): boolean {
+  const probe = join(dirname(path), '.probe');
+  try {
+    // Zeros would take no space on a file system that compresses.
+    writeFileSync(probe, randomBytes(leastFreeBytes), { flag: 'wx', mode: 0o600 });
+    return false;
+  } catch (error) {
+    return isDiskFull(error);
+  } finally {
+    rmSync(probe, { force: true });
+  }
 }
 
 export const lockSuffix = '-lock';

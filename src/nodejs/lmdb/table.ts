@@ -8,7 +8,7 @@ import { stat, truncate } from 'node:fs/promises';
 import { constants } from 'node:os';
 import type { Transaction } from 'lmdb';
 import type { CancelSignal } from '../../runtime/cancellation.js';
-import { errorMessage } from '../../runtime/errors.js';
+import { errorMessage, isDiskFull } from '../../runtime/errors.js';
 import { checksumBytes, ReadExpired, TableDamage, type Table, type TableBatch } from '../../runtime/table.js';
 import { NoSpaceError, type TableOptions } from '../../storage/disk.js';
 import { StorageFailure } from '../../storage/errors.js';
@@ -19,6 +19,7 @@ import {
   checkFile,
   damagedSuffix,
   isNearlyFull,
+  isOverQuota,
   lockSuffix,
   syncTableFile,
 } from './file-check.js';
@@ -35,10 +36,12 @@ const readsPerSample = 256;
 const warmReads = 4096;
 /** MDB_PAGE_NOTFOUND, MDB_CORRUPTED and MDB_CURSOR_FULL, which is a cycle in the tree. */
 const damageCodes: readonly unknown[] = [-30_797, -30_796, -30_787];
-const fullCodes: readonly unknown[] = [constants.errno.ENOSPC, constants.errno.EDQUOT, 'ENOSPC', 'EDQUOT'];
+const fullCodes: readonly unknown[] = [constants.errno.ENOSPC, constants.errno.EDQUOT];
 
 const codeOf = (error: unknown): unknown =>
   error instanceof Error && 'code' in error ? error.code : undefined;
+
+const isFull = (error: unknown): boolean => isDiskFull(error) || fullCodes.includes(codeOf(error));
 
 const isDamage = (error: unknown): boolean =>
   error instanceof TableDamage ||
@@ -89,7 +92,7 @@ async function extend(path: string, statistics: Statistics): Promise<number> {
     return bytes;
   } catch (error) {
     // This precaution must fail neither a durable commit nor a start on a full disk.
-    if (fullCodes.includes(codeOf(error))) return size;
+    if (isFull(error)) return size;
     throw error;
   }
 }
@@ -236,7 +239,7 @@ class LmdbTable implements Table {
     const failure = await wrapErrors(what, () =>
       withoutShortWrites(
         () => this.#attempt(batch),
-        () => isNearlyFull(this.path),
+        () => isNearlyFull(this.path) || isOverQuota(this.path),
       ),
     );
     this.#writer.recycle(batch);
@@ -364,6 +367,6 @@ export async function openLmdbTable(
     return new LmdbTable(path, mapping, options);
   } catch (error) {
     await mapping?.database.close();
-    throw fullCodes.includes(codeOf(error)) ? new NoSpaceError(path) : error;
+    throw isFull(error) ? new NoSpaceError(path) : error;
   }
 }
