@@ -18,7 +18,12 @@ import {
 } from '../nodejs/directory-lock.js';
 import { codeOf, nodeDisk, syncNodeDirectory } from '../nodejs/disk.js';
 import { MovableDisk } from '../nodejs/movable-disk.js';
-import { DirectoryMismatch, identityFile } from '../replica/directory/identity.js';
+import {
+  DirectoryMismatch,
+  identityFile,
+  incompleteRestore,
+  restoreMarker,
+} from '../replica/directory/identity.js';
 import type { Disk } from '../storage/disk.js';
 import { wrapErrors } from '../storage/file-operations.js';
 
@@ -35,8 +40,8 @@ const memberDraft = '.synod-member.tmp';
 const successorDraft = '.synod-new-cluster.tmp';
 
 /** The names of docs/internals/storage-format.md, with their suffixes. */
-const isReplicaFile = (name: string): boolean =>
-  /^(identity|suspect|forced|log-\d{10}\.segment|reserve-\d+|backlog-\d+|snapshot-\d{16}|state-\d{16})(\.\d+)?(\.tmp)?(-lock|\.damaged)?$/.test(
+export const isReplicaFile = (name: string): boolean =>
+  /^(identity|restore-incomplete|suspect|forced|log-\d{10}\.segment|reserve-\d+|backlog-\d+|snapshot-\d{16}|state-\d{16})(\.\d+)?(\.tmp)?(-lock|\.damaged)?$/.test(
     name,
   );
 
@@ -79,8 +84,9 @@ async function isMoved(dataDirectory: string, name: string): Promise<boolean> {
 export async function findFiles(dataDirectory: string, layout: Layout): Promise<string> {
   const member = join(dataDirectory, memberFolder);
   const top = await namesIn(dataDirectory);
+  const below = top.includes(memberFolder) ? await namesIn(member) : [];
+  if ([...top, ...below].includes(restoreMarker)) throw incompleteRestore(dataDirectory);
   if (!top.includes(memberFolder)) return dataDirectory;
-  const below = await namesIn(member);
   const hasEtcdData = layout === 'etcd' && below.some(isEtcdFolder);
   // etcd ignores the files of Synod and starts without keys, so an import would replace the data by an empty store.
   if (hasEtcdData && [...top, ...below].includes(identityFile))

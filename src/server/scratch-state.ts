@@ -27,12 +27,14 @@ export async function keepScratchFile(
   await rename(current.table.path, join(directory, current.name));
 }
 
+export const scratchPrefix = '.synod-scratch-';
+
 /** Gives a command a place for a state that exceeds the memory, and removes it afterwards. */
 export async function withScratchState<Value>(
   parent: string,
   use: (scratch: StateFileOptions) => Promise<Value>,
 ): Promise<Value> {
-  const directory = join(parent, `.synod-scratch-${randomUUID()}`);
+  const directory = join(parent, scratchPrefix + randomUUID());
   const disk = nodeDisk(directory);
   const open = disk.openTable?.bind(disk);
   if (open !== undefined) {

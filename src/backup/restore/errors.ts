@@ -1,4 +1,4 @@
-import { errorMessage } from '../../runtime/errors.js';
+import { errorMessage, Interruption, isDiskFull } from '../../runtime/errors.js';
 import { NoSpaceError } from '../../storage/disk.js';
 import { StorageDamage, StorageFailure } from '../../storage/errors.js';
 
@@ -23,7 +23,8 @@ export async function explained<Value>(path: string, read: () => Promise<Value>)
 }
 
 export const isExplained = (error: unknown): boolean =>
-  [SnapshotError, NoSpaceError, StorageFailure].some((kind) => error instanceof kind);
+  isDiskFull(error) ||
+  [SnapshotError, NoSpaceError, StorageFailure, Interruption].some((kind) => error instanceof kind);
 
 export const damaged = (path: string, problem: string): SnapshotError =>
   new SnapshotError(`${path} is damaged or incomplete: ${problem}; use another copy`);

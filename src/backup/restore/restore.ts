@@ -3,12 +3,10 @@
  * files, load.ts builds a state from them, and this file begins a new cluster with that state and writes it.
  */
 
-import { mkdir, rmdir } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import type { EtcdOutput } from '../../etcd-data/save.js';
 import { realClock } from '../../nodejs/clock.js';
-import { lockDirectory } from '../../nodejs/directory-lock.js';
-import { directoryContent, directoryMode, openDirectory } from '../../nodejs/directory.js';
+import { openDirectory } from '../../nodejs/directory.js';
 import { realRandom } from '../../nodejs/random.js';
 import { openDataDirectory } from '../../replica/directory/data-directory.js';
 import type { StateFileOptions } from '../../replica/state-file/incoming.js';
@@ -24,9 +22,10 @@ import { SnapshotError } from './errors.js';
 import { loadSnapshot } from './load.js';
 import type { LoadOptions, SavedFile } from './reader.js';
 import type { GroupOptions } from './selection.js';
+import { restoreInto } from './target.js';
 
 export interface RestoreOptions extends LoadOptions, GroupOptions {
-  /** A new or empty directory. */
+  /** A new or empty directory, or that of an incomplete restore. */
   readonly dataDirectory: string;
   readonly id: number;
   /** All members of the new cluster, this one included. */
@@ -56,22 +55,9 @@ export interface RestoredSnapshot {
 export async function restoreSnapshot(options: RestoreOptions): Promise<RestoredSnapshot> {
   const members = checkMembers(options.peers, options.id);
   const { dataDirectory } = options;
-  const firstCreated = await mkdir(resolve(dataDirectory), { recursive: true, mode: directoryMode });
-  if ((await directoryContent(dataDirectory)).length > 0) {
-    throw new SnapshotError(`${dataDirectory} is not empty; choose an empty or new directory`);
-  }
-  try {
-    return await withScratchState(dataDirectory, (scratch) => restoreWith(options, members, scratch));
-  } catch (error) {
-    // Only empty directories are removed.
-    for (
-      let path = resolve(dataDirectory);
-      path.length >= (firstCreated?.length ?? Infinity);
-      path = dirname(path)
-    )
-      await rmdir(path).catch(() => undefined);
-    throw error;
-  }
+  return restoreInto(dataDirectory, () =>
+    withScratchState(dataDirectory, (scratch) => restoreWith(options, members, scratch)),
+  );
 }
 
 async function restoreWith(
@@ -82,7 +68,7 @@ async function restoreWith(
   const { state, digest, isOwn, place } = await loadSnapshot(options, members, scratch);
   if (state.administration.isImporting)
     throw new SnapshotError(`${options.path} holds an unfinished migration`);
-  const { dataDirectory, clusterToken = '', bumpRevision = isOwn ? defaultRevisionBump : 0 } = options;
+  const { clusterToken = '', bumpRevision = isOwn ? defaultRevisionBump : 0 } = options;
   checkBump(bumpRevision, revisionOf(state));
   const { history } = state;
   state.beginCluster(bumpRevision);
@@ -93,12 +79,7 @@ async function restoreWith(
     bumpRevision,
   );
   place?.(clusterId, `${bumpRevision} ${clusterToken}`);
-  const lock = await lockDirectory(dataDirectory);
-  try {
-    return await initializeDirectory(options, members, clusterId, state, scratch);
-  } finally {
-    await lock.release();
-  }
+  return initializeDirectory(options, members, clusterId, state, scratch);
 }
 
 /** As `restoreSnapshot`, but writes a file in etcd's format. @throws SnapshotError */

@@ -4,6 +4,7 @@ import { z } from 'zod';
 import { DirectoryInUse, lockDirectory, type DirectoryLock } from '../../nodejs/directory-lock.js';
 import { directoryContent, openDirectory, UnusableDirectory } from '../../nodejs/directory.js';
 import { fileMode } from '../../nodejs/disk.js';
+import { incompleteRestore, restoreMarker } from '../../replica/directory/identity.js';
 import type { EngineName } from '../../replica/engine.js';
 import { describeSystemError } from '../../runtime/errors.js';
 import { defaultEngine } from '../../server/defaults.js';
@@ -74,6 +75,7 @@ export async function openDevDirectory(
   newClusterId: () => string,
 ): Promise<DevDirectory> {
   const names = await listDirectory(directory);
+  if (names.includes(restoreMarker)) throw directoryRefused(incompleteRestore(directory).message);
   if (!names.includes(configFile) && names.some((name) => !temporaryFiles.includes(name))) {
     throw foreignDirectory(directory, names);
   }

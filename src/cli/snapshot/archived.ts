@@ -1,6 +1,6 @@
-import { mkdir, stat } from 'node:fs/promises';
+import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { directoryMode } from '../../nodejs/directory.js';
+import { makeDirectories } from '../../nodejs/directory.js';
 import type { EngineName } from '../../replica/engine.js';
 import { describeSystemError } from '../../runtime/errors.js';
 import type { Moment } from '../../backup/archive/archive.js';
@@ -13,7 +13,7 @@ import { formatTime } from '../archive/time.js';
 import { uncertaintyWarnings, usersGapText } from '../archive/uncertainty.js';
 import { wrongUsage, type ExitCode } from '../errors.js';
 import type { Terminal } from '../terminal.js';
-import { printFields, saveFile } from './commands.js';
+import { fileFailure, printFields, saveFile } from './commands.js';
 
 interface ArchiveFlags {
   readonly dataDir: string;
@@ -138,10 +138,12 @@ export async function restoreForEtcd(
   terminal: Terminal,
 ): Promise<ExitCode> {
   const file = join(flags.dataDir, 'snapshot.db');
-  const { keys, bytes } = await saveFile(file, flags, terminal, async (output) => {
-    await mkdir(flags.dataDir, { recursive: true, mode: directoryMode });
-    return saveRestoredAsEtcd(restore.moment.file, restore.bumpRevision, output);
+  await makeDirectories(flags.dataDir).catch((error: unknown) => {
+    throw fileFailure(error, file);
   });
+  const { keys, bytes } = await saveFile(file, flags, terminal, (output) =>
+    saveRestoredAsEtcd(restore.moment.file, restore.bumpRevision, output),
+  );
   await restore.record();
   const exitCode = printFields(
     { file, keys, bytes, revision: restore.startRevision, ...archivedFields(restore) },

@@ -1,5 +1,6 @@
 import { access } from 'node:fs/promises';
 import type { Command } from 'commander';
+import { saveThroughDraft } from '../../backup/draft.js';
 import { CallError } from '../../rpc/call-error.js';
 import { describeCallError } from '../../rpc/describe-error.js';
 import { describeSystemError } from '../../runtime/errors.js';
@@ -156,7 +157,7 @@ export async function withProgress<Value>(
 /** Writes a snapshot file with `save`, and shows the progress. @throws CommandFailure */
 export const saveFile = <Value>(
   path: string,
-  flags: Pick<SaveFlags, 'json'>,
+  flags: Pick<SaveFlags, 'json' | 'force'>,
   terminal: Terminal,
   save: (output: { path: string; signal: AbortSignal; onProgress: OnProgress }) => Promise<Value>,
 ): Promise<Value> =>
@@ -164,7 +165,9 @@ export const saveFile = <Value>(
     // Reading a data directory, or waiting for a replica, can take longer than the transfer.
     show('preparing the snapshot');
     const onProgress = (bytes: number) => show(`saved ${formatSize(bytes)}`);
-    return save({ path, signal: terminal.interrupted, onProgress });
+    return saveThroughDraft(path, flags.force === true, (draftPath) =>
+      save({ path: draftPath, signal: terminal.interrupted, onProgress }),
+    );
   }).catch((error: unknown) => {
     if (!terminal.interrupted.aborted) throw fileFailure(error, path);
     throw new CommandFailure({ kind: 'interrupted', message: 'interrupted; nothing was saved' });

@@ -1,4 +1,6 @@
 import { stat } from 'node:fs/promises';
+import { isDraft } from '../../backup/draft.js';
+import { obstaclesIn, restoreInto } from '../../backup/restore/target.js';
 import { peerAddressOf } from '../../server/addresses.js';
 import { restoreSnapshot } from '../../backup/restore/restore.js';
 import { savedGroups } from '../../backup/restore/selection.js';
@@ -31,7 +33,8 @@ export async function restoreCommand(
     throw wrongUsage('--format etcd writes one file with all keys, so it takes no members and no group');
   const paths = [file, ...(flags.newer ?? [])];
   for (const path of paths) if (!(await exists(path))) throw wrongUsage(`${path}: no such file`);
-  const names = await listDirectory(dataDir);
+  const found = await listDirectory(dataDir);
+  const names = target === undefined ? found.filter((name) => !isDraft(name)) : obstaclesIn(found);
   if (names.length > 0) {
     throw directoryRefused(
       `${dataDir} is not empty (it contains ${firstNames(names)}); choose an empty or new directory`,
@@ -51,15 +54,14 @@ export async function restoreCommand(
     return restoreForEtcd(archived, flags, terminal);
   }
   const interrupted = whenAborted(terminal.interrupted).then(() => {
-    const message = `interrupted; ${dataDir} is incomplete; remove it`;
+    const message = `interrupted; ${dataDir} is incomplete; run the same command again`;
     throw new CommandFailure({ kind: 'interrupted', message });
   });
   const { through, keys, revision, digest, clusterId } = await withProgress(flags, terminal, (show) =>
-    Promise.race([restoreAll(file, flags, target, archived, show), interrupted]),
+    Promise.race([restoreTarget(file, flags, target, archived, show), interrupted]),
   ).catch((error: unknown) => {
     throw fileFailure(error, file);
   });
-  if (target.layout !== undefined) await writeClusterConfig(dataDir, { clusterId, engine, ...target.layout });
   await archived?.record();
   printFields(
     { file, through, keys, revision, digest, clusterId, ...(archived && archivedFields(archived)) },
@@ -88,6 +90,24 @@ function groupAdvice(groups: readonly number[], group: number | undefined): stri
 }
 
 type Restored = Awaited<ReturnType<typeof restoreSnapshot>>;
+
+/** A cluster for `dev` is whole only with all of its replicas and its configuration. */
+function restoreTarget(
+  path: string,
+  flags: RestoreFlags,
+  target: Target,
+  archived: ArchivedRestore | undefined,
+  show: ShowProgress,
+): Promise<Restored> {
+  const { dataDir, engine } = flags;
+  const { layout } = target;
+  if (layout === undefined) return restoreAll(path, flags, target, archived, show);
+  return restoreInto(dataDir, async () => {
+    const restored = await restoreAll(path, flags, target, archived, show);
+    await writeClusterConfig(dataDir, { clusterId: restored.clusterId, engine, ...layout });
+    return restored;
+  });
+}
 
 async function restoreAll(
   path: string,

@@ -19,6 +19,7 @@ import {
   DirectoryMismatch,
   identityDocument,
   identityFile,
+  restoreMarker,
   storedIdentity,
   type DirectoryIdentity,
   type ExpectedIdentity,
@@ -83,7 +84,7 @@ export async function openDataDirectory(given: DirectoryOptions): Promise<DataDi
   const { disk, expected } = options;
   const identity = await storedIdentity(disk);
   if (identity === undefined) {
-    await rejectForeignFiles(disk);
+    await rejectForeignFiles(options);
     return await initialize(options);
   }
   checkIdentity(identity, expected);
@@ -103,8 +104,9 @@ const interruptedRestore = (): DirectoryMismatch =>
   );
 
 /** Rejects a directory without an identity file unless it is empty: it is foreign, or has lost its identity. */
-async function rejectForeignFiles(disk: Disk): Promise<void> {
-  const files = (await disk.list()).filter((name) => name !== `${identityFile}${temporarySuffix}`);
+async function rejectForeignFiles({ disk, initialSnapshot }: DirectoryOptions): Promise<void> {
+  const own = [`${identityFile}${temporarySuffix}`, ...(initialSnapshot ? [restoreMarker] : [])];
+  const files = (await disk.list()).filter((name) => !own.includes(name));
   if (files.length === 0) return;
   throw new StorageDamage(
     identityFile,

@@ -104,6 +104,14 @@ export class DirectoryMismatch extends Error {
   }
 }
 
+/** An empty file that exists from before a restore reads its snapshot until the directory is whole. */
+export const restoreMarker = 'restore-incomplete';
+
+export const incompleteRestore = (directory: string): DirectoryMismatch =>
+  new DirectoryMismatch(
+    `the restore into ${directory} is still running, or was interrupted. Wait for it, or run it again`,
+  );
+
 /** The identity that the caller expects in a data directory. */
 export interface ExpectedIdentity extends ClusterIdentity {
   readonly replica: ReplicaId;
