@@ -60,6 +60,16 @@ export async function lockDirectory(
   }
 }
 
+/**
+ * A weaker lock, which leaves no file and works on any file system. It excludes the processes of one network namespace of Linux.
+ * @throws DirectoryInUse
+ */
+export async function lockLocally(directory: string, purpose: string): Promise<DirectoryLock | undefined> {
+  if (process.platform !== 'linux') return undefined;
+  const socket = await holdAbstractSocket(directory, `synod-${purpose}`);
+  return { release: () => closeServer(socket) };
+}
+
 /** Removes the lock of a directory whose files have moved. The caller holds it. Files of other programs stay, with their folder. */
 export async function removeLock(directory: string): Promise<void> {
   const folder = join(directory, lockFolder);
@@ -102,7 +112,8 @@ async function takeLock(directory: string): Promise<readonly Server[]> {
   try {
     sockets.push(await listenAt(draft));
     if (!(await becomeHighest(folder, draft))) throw new DirectoryInUse(directory);
-    if (process.platform === 'linux') sockets.push(await lockForEarlierVersions(directory));
+    // Earlier versions hold only this socket. It keeps them out while this process runs, and this process while they run.
+    if (process.platform === 'linux') sockets.push(await holdAbstractSocket(directory, 'synod'));
     return sockets;
   } catch (error) {
     await Promise.all(sockets.map(closeServer));
@@ -165,14 +176,11 @@ async function linkUnlessTaken(from: string, to: string): Promise<boolean> {
   }
 }
 
-/**
- * Earlier versions hold only an abstract socket, named after device and inode. Holding it too keeps them out while this process
- * runs, and this process while they run. @throws DirectoryInUse
- */
-async function lockForEarlierVersions(directory: string): Promise<Server> {
+/** Listens on a socket without a file, which is named after device and inode. @throws DirectoryInUse */
+async function holdAbstractSocket(directory: string, name: string): Promise<Server> {
   const { dev, ino } = await stat(directory, { bigint: true });
   try {
-    return await listenAt(`\0synod-${dev}-${ino}`.padEnd(108, '\0'));
+    return await listenAt(`\0${name}-${dev}-${ino}`.padEnd(108, '\0'));
   } catch (error) {
     throw codeOf(error) === 'EADDRINUSE' ? new DirectoryInUse(directory) : error;
   }

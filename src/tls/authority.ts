@@ -206,20 +206,21 @@ async function writePair(
   issued: IssuedCertificate,
 ): Promise<CertificateFile> {
   const paths = pathsOf(directory, name);
-  const writes = [
-    (): Promise<void> => replaceFile(paths.certificate, issued.certificate, 0o644),
-    (): Promise<void> => replaceFile(paths.key, issued.key, 0o600),
-  ];
+  // Both are written first, so that a full disk leaves the old pair as it is.
+  await writeDraft(paths.certificate, issued.certificate, 0o644);
+  await writeDraft(paths.key, issued.key, 0o600);
   // An interruption must leave what the next run accepts: the CA's key alone, or another certificate alone.
-  for (const write of name === 'ca' ? writes.toReversed() : writes) await write();
+  const order = name === 'ca' ? [paths.key, paths.certificate] : [paths.certificate, paths.key];
+  for (const path of order) await rename(draftOf(path), path);
   const certificate = new X509Certificate(issued.certificate);
   return { name, ...paths, names: valuesOf(certificate), expires: new Date(certificate.validTo) };
 }
 
-async function replaceFile(path: string, content: string, mode: number): Promise<void> {
-  const temporary = `${path}.new`;
+const draftOf = (path: string): string => `${path}.new`;
+
+async function writeDraft(path: string, content: string, mode: number): Promise<void> {
+  const temporary = draftOf(path);
   // Left by an interrupted run. The file is created exclusively, so that it has this mode.
   await rm(temporary, { force: true });
   await writeFile(temporary, content, { mode, flag: 'wx', flush: true });
-  await rename(temporary, path);
 }

@@ -1,3 +1,6 @@
+import { DirectoryInUse, lockLocally } from '../../nodejs/directory-lock.js';
+import { makeDirectories } from '../../nodejs/directory.js';
+import { syncNodeDirectory } from '../../nodejs/disk.js';
 import { describeSystemError } from '../../runtime/errors.js';
 import {
   AuthorityError,
@@ -33,9 +36,23 @@ export async function certsCommand(
   return printResult(terminal, flags, { certificates }, joinLines(alignColumns(rows)));
 }
 
+/** Two runs at once would mix the keys of one with the certificates of the other. */
+async function issueAlone(directory: string, options: IssueOptions): Promise<readonly CertificateFile[]> {
+  await makeDirectories(directory);
+  const lock = await lockLocally(directory, 'certs');
+  try {
+    const issued = await issueCertificates(directory, options);
+    await syncNodeDirectory(directory);
+    return issued;
+  } finally {
+    await lock?.release();
+  }
+}
+
 /** @throws CommandFailure */
 export const issueInto = (directory: string, options: IssueOptions): Promise<readonly CertificateFile[]> =>
-  issueCertificates(directory, options).catch((error: unknown) => {
+  issueAlone(directory, options).catch((error: unknown) => {
+    if (error instanceof DirectoryInUse) throw directoryRefused(`${directory} is in use by another process`);
     if (error instanceof AuthorityError) throw directoryRefused(error.message);
     if (!(error instanceof Error && 'errno' in error)) throw error;
     throw storageFailure(`${directory}: ${describeSystemError(error)}`);
