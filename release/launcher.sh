@@ -22,5 +22,11 @@ for synod_file in "$synod_lib/node/bin/node" "$synod_lib/synod/build/src/cli/mai
   fi
 done
 
+# Node.js undoes nohup as it starts. A shell survives this signal only if it is ignored.
+if { /bin/sh -c 'kill -HUP $$'; } 2> /dev/null; then export SYNOD_NOHUP=1; fi
+
+# The program can ignore SIGUSR1, which opens a debugger, only once it has loaded.
+case ${NODE_OPTIONS-} in *--inspect* | *--debug?port*) synod_flag= ;; *) synod_flag=--disable-sigusr1 ;; esac
+
 # With exec, the replica keeps the process id that systemd or a container engine watches and signals.
-exec "$synod_lib/node/bin/node" "$synod_lib/synod/build/src/cli/main.js" $subcommand "$@"
+exec "$synod_lib/node/bin/node" $synod_flag "$synod_lib/synod/build/src/cli/main.js" $subcommand "$@"

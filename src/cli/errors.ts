@@ -1,13 +1,13 @@
+import { constants } from 'node:os';
 import { CommanderError } from 'commander';
 import type { EndpointFailure } from '../client/errors.js';
-import { errorMessage, Interruption } from '../runtime/errors.js';
-import { isSystemError } from './format.js';
+import { errorMessage, Interruption, isDiskFull } from '../runtime/errors.js';
 import { oneLine } from '../runtime/printable.js';
 import { withoutSecrets } from '../runtime/secrets.js';
 
 /** Exit codes of the command, documented in docs/reference/output.md. */
 export const exitCodes = {
-  /** Success, or stopped by Ctrl-C. */
+  /** Success. */
   done: 0,
   /** `get`: key not found. */
   keyMissing: 1,
@@ -30,10 +30,24 @@ export const exitCodes = {
   directory: 78,
   /** The replica was removed from its cluster. */
   removed: 79,
+  /** Ctrl-C has stopped a command before its work was done. */
+  interrupted: 130,
+  /** `export`: the reader of the output has ended early. */
+  outputClosed: 141,
+  /** As `interrupted`, for SIGTERM. */
+  terminated: 143,
 } as const;
 
 /** Any number from the program that `lock` and `elect` run; else one of `exitCodes`. */
 export type ExitCode = number;
+
+/** What a shell reports for a program that a signal has ended. */
+export const signalExitCode = (signal: NodeJS.Signals): ExitCode => 128 + constants.signals[signal];
+
+export const interruptedExitCode = (interrupted: AbortSignal): ExitCode =>
+  interrupted.reason instanceof Interruption
+    ? signalExitCode(interrupted.reason.signal)
+    : exitCodes.interrupted;
 
 /** Error kinds and their exit codes, documented in docs/reference/output.md. */
 export const failureKinds = {
@@ -43,7 +57,7 @@ export const failureKinds = {
   unreachable: exitCodes.unreachable,
   'timed-out': exitCodes.unreachable,
   'session-ended': exitCodes.unreachable,
-  interrupted: exitCodes.done,
+  interrupted: exitCodes.interrupted,
   'no-verdict': exitCodes.noVerdict,
   'cannot-listen': exitCodes.cannotListen,
   internal: exitCodes.internal,
@@ -96,9 +110,7 @@ export const diskFullRemedy = 'Free disk space, then run the command again';
 
 /** The class is known by its name, because client commands must not load the code of storage. */
 export const isNoSpace = (error: unknown): boolean =>
-  (error instanceof Error && error.name === 'NoSpaceError') ||
-  isSystemError(error, 'ENOSPC') ||
-  isSystemError(error, 'EDQUOT');
+  (error instanceof Error && error.name === 'NoSpaceError') || isDiskFull(error);
 
 export function toCommandFailure(error: unknown): CommandFailure {
   if (error instanceof CommandFailure) return error;

@@ -1,12 +1,16 @@
 #!/usr/bin/env node
 import { basename } from 'node:path';
 import { guardExit } from '../nodejs/forced-exit.js';
+import { nameProcess } from '../nodejs/process-defaults.js';
 import { runProcess } from './process.js';
 import { run } from './program.js';
 
 // A link with the name of one of etcd's programs runs the command of that name.
 const link = ['etcd', 'etcdutl'].filter((name) => name === basename(process.argv[1] ?? ''));
-const [command] = [...link, ...process.argv.slice(2)];
+const words = [...link, ...process.argv.slice(2)];
+const [command] = words;
+if (command === 'etcd' || command === 'etcdutl') nameProcess(command, words.slice(1));
+else nameProcess('synod', words);
 if (command === 'serve' || command === 'etcd') guardExit();
 /** The file that runs the bundle awaits this, because a bundle cannot. */
 export const completion = runProcess((commandLine, terminal) => run([...link, ...commandLine], terminal));

@@ -1,6 +1,12 @@
 import { Command, CommanderError, type Argument, type Option } from 'commander';
 import { version } from '../server/defaults.js';
-import { exitCodes, toCommandFailure, type CommandFailure, type ExitCode } from './errors.js';
+import {
+  exitCodes,
+  interruptedExitCode,
+  toCommandFailure,
+  type CommandFailure,
+  type ExitCode,
+} from './errors.js';
 import { printJson, type Terminal } from './terminal.js';
 
 /**
@@ -102,7 +108,7 @@ export async function runProgram(
 export function report({ details, exitCode }: CommandFailure, isJson: boolean, terminal: Terminal): ExitCode {
   if (isJson) printJson(terminal, { error: details });
   else terminal.note(`synod: ${details.message}`);
-  return exitCode;
+  return details.kind === 'interrupted' ? interruptedExitCode(terminal.interrupted) : exitCode;
 }
 
 /** Searches the raw command line, because it may have failed to parse. */

@@ -1,24 +1,26 @@
 import { logVerbosity, setLogVerbosity } from '@grpc/grpc-js';
+import { ignoreStraySignals } from '../nodejs/process-defaults.js';
+import { describeSystemError, hasCode, Interruption } from '../runtime/errors.js';
 import { printable } from '../runtime/printable.js';
-import { toCommandFailure, type ExitCode } from './errors.js';
+import { exitCodes, interruptedExitCode, toCommandFailure, type ExitCode } from './errors.js';
 import { wrap } from './layout.js';
 import { hasJsonFlag, report } from './parser.js';
+import { StandardOutput } from './standard-output.js';
 import { ProgressLine, type ParentProcess, type Terminal } from './terminal.js';
 
 /** The terminal of the current process. */
-function processTerminal(): Terminal {
+function processTerminal(output: StandardOutput, runsUntilStopped: () => void): Terminal {
   const interruption = new AbortController();
   // Once, so that a second Ctrl-C terminates the process.
-  for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => interruption.abort());
-  // A reader such as `head` may close the pipe early; the command continues.
-  for (const stream of [process.stdout, process.stderr]) stream.on('error', () => undefined);
-  let isOutputClosed = false;
-  process.stdout.once('error', () => (isOutputClosed = true));
+  for (const signal of ['SIGINT', 'SIGTERM'] as const)
+    process.once(signal, () => interruption.abort(new Interruption(signal)));
+  // There is no place to report a failure of standard error.
+  process.stderr.on('error', () => undefined);
   const progress = new ProgressLine(process.stderr);
   return {
     out: (text) => {
       progress.show('');
-      process.stdout.write(text);
+      output.write(text);
     },
     note: (text) => {
       progress.show('');
@@ -29,9 +31,8 @@ function processTerminal(): Terminal {
       const { isTTY, columns, rows } = process.stdout;
       return isTTY && columns > 0 ? { columns, rows } : undefined;
     },
-    get isOutputClosed() {
-      return isOutputClosed;
-    },
+    flush: (signal) => output.flush(signal),
+    runsUntilStopped,
     isInteractive: process.stderr.isTTY,
     isOutputTerminal: process.stdout.isTTY,
     readInput,
@@ -81,25 +82,46 @@ export async function runProcess(
   run: (commandLine: readonly string[], terminal: Terminal) => Promise<ExitCode>,
 ): Promise<void> {
   const commandLine = process.argv.slice(2);
-  const terminal = processTerminal();
+  ignoreStraySignals();
+  const output = new StandardOutput();
+  let runsUntilStopped = false;
+  const terminal = processTerminal(output, () => (runsUntilStopped = true));
   // Silence the logs of grpc-js; the commands report these errors.
   if (process.env['GRPC_VERBOSITY'] === undefined) setLogVerbosity(logVerbosity.NONE);
-  const fail = (error: unknown): void =>
-    exit(report(toCommandFailure(error), hasJsonFlag(commandLine), terminal), terminal.interrupted);
-  process.on('uncaughtException', fail);
-  process.on('unhandledRejection', fail);
-  exit(await run(commandLine, terminal), terminal.interrupted);
-}
-
-/** Time for readers to take the last output. */
-const flushLimitMs = 300;
-
-/** Exits after both output streams are flushed. Waits for the reader of results, but not for that of errors or after Ctrl-C. */
-const exit = (exitCode: ExitCode, { aborted: isInterrupted }: AbortSignal): void => {
-  const end = () => process.exit(exitCode);
-  if (isInterrupted) setTimeout(end, flushLimitMs);
-  process.stdout.write('', () => {
+  let hasEnded = false;
+  const exit = async (ofCommand: ExitCode): Promise<void> => {
+    // A command can still return 0 after an uncaught error.
+    if (hasEnded) return;
+    hasEnded = true;
+    if (!runsUntilStopped) await output.flush(terminal.interrupted);
+    await output.flush(AbortSignal.timeout(flushLimitMs));
+    const wasStopped = runsUntilStopped && terminal.interrupted.aborted;
+    const exitCode = wasStopped ? ofCommand : withOutcomeOf(output, ofCommand, terminal);
+    const end = (): never => process.exit(exitCode);
     setTimeout(end, flushLimitMs);
     process.stderr.write('', end);
-  });
-};
+  };
+  const fail = (error: unknown): void =>
+    void exit(report(toCommandFailure(error), hasJsonFlag(commandLine), terminal));
+  process.on('uncaughtException', fail);
+  process.on('unhandledRejection', fail);
+  await exit(await run(commandLine, terminal));
+}
+
+/** Time for the reader of errors, and after a signal also for that of results, to take the last output. */
+const flushLimitMs = 300;
+
+/** A command has not succeeded if its results are lost, unless a reader such as `head` wanted no more of them. */
+function withOutcomeOf(
+  { failure, isFlushed }: StandardOutput,
+  exitCode: ExitCode,
+  terminal: Terminal,
+): ExitCode {
+  // A parent that uses a socket as its pipe resets it if it leaves output unread.
+  if (hasCode(failure, 'EPIPE') || hasCode(failure, 'ECONNRESET')) return exitCode;
+  if (failure !== undefined) {
+    terminal.note(`synod: standard output is incomplete: ${describeSystemError(failure)}`);
+    return exitCode === exitCodes.done || exitCode === exitCodes.outputClosed ? exitCodes.storage : exitCode;
+  }
+  return isFlushed || exitCode !== exitCodes.done ? exitCode : interruptedExitCode(terminal.interrupted);
+}

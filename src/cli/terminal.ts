@@ -18,8 +18,10 @@ export interface Terminal {
   readonly isOutputTerminal?: boolean;
   /** The present size of standard output; undefined unless it is a terminal. */
   readonly screen?: { readonly columns: number; readonly rows: number } | undefined;
-  /** Whether the reader of standard output has ended. */
-  readonly isOutputClosed?: boolean;
+  /** Resolves once all results are written, or `signal` aborts. Resolves to false if standard output is closed or has failed. */
+  flush?(signal: AbortSignal): Promise<boolean>;
+  /** Declares that a signal is the normal end of this command, which then needs no reader for its last output. */
+  runsUntilStopped?(): void;
   /**
    * Reads all of standard input.
    * @throws RangeError if it is longer than `limitBytes`
@@ -63,6 +65,10 @@ export function printResult(
   else if (text !== '') terminal.out(forOutput(terminal, text));
   return exitCodes.done;
 }
+
+/** Keeps a long output from piling up in memory. Resolves to false if further output is in vain. */
+export const waitForReader = (terminal: Terminal): Promise<boolean> =>
+  terminal.flush?.(terminal.interrupted) ?? Promise.resolve(true);
 
 /** Resolves when `signal` aborts. */
 export function whenAborted(signal: AbortSignal): Promise<void> {

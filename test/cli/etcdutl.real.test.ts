@@ -57,7 +57,8 @@ describe('synod etcdutl', () => {
       terminal.progress = () => terminal.interrupt();
       const result = await runCommandLine(['etcdutl', 'snapshot', verb, file, ...flags], terminal);
       expect(result.exitCode).to.equal(130);
-      expect(await readdir(directory.path, { recursive: true })).not.to.include('file.interrupted/member');
+      if (verb === 'restore')
+        expect(await readdir(`${file}.interrupted/member`)).to.have.members(['lock', 'restore-incomplete']);
     });
 
   for (const [place, offset] of Object.entries({

@@ -164,10 +164,10 @@ describe('Commands with --view-service', () => {
     }
   });
 
-  it('exit with code 0 on Ctrl-C', async () => {
+  it('exit with code 130 on Ctrl-C', async () => {
     const terminal = new FakeTerminal();
     terminal.interrupt();
-    const left = { exitCode: 0, stdout: '', stderr: 'synod: interrupted\n' };
+    const left = { exitCode: 130, stdout: '', stderr: 'synod: interrupted\n' };
     expect(await runCommandLine(['status', '--view-service', view.address], terminal)).to.deep.equal(left);
   });
 

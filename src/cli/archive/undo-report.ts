@@ -2,7 +2,7 @@ import { ExternalSort } from '../../nodejs/external-sort.js';
 import { fromBinaryString } from '../../runtime/bytes.js';
 import { counted } from '../format.js';
 import { keyFields, keyText } from '../shards/calls.js';
-import { printResult, type Terminal } from '../terminal.js';
+import { printResult, waitForReader, type Terminal } from '../terminal.js';
 import { isWrite } from '../../backup/undo/plan.js';
 import type { Outcome, Report } from '../../backup/undo/write.js';
 
@@ -41,6 +41,7 @@ export class UndoReport {
     if (isWrite(action)) this.writeCount += 1;
     if (this.isJson) await this.#keys.add({ key, action });
     else this.#print(`${labels[action][0]} ${keyText(fromBinaryString(key))}\n`);
+    await waitForReader(this.terminal);
   };
 
   has(outcome: Outcome): boolean {
@@ -76,6 +77,7 @@ export class UndoReport {
     for await (const { key, action } of this.#keys.sorted()) {
       this.#print(separator + JSON.stringify({ ...keyFields(fromBinaryString(key)), action }));
       separator = ',';
+      await waitForReader(this.terminal);
     }
     this.#print(`${end}\n`);
   }

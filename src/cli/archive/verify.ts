@@ -146,7 +146,6 @@ export async function verifyCommand(
     );
     return printVerification(result, flags, terminal);
   } catch (error) {
-    // Other commands exit with 0 when they are stopped, which a scheduler would take for a success.
     if (terminal.interrupted.aborted)
       throw new CommandFailure({ kind: 'no-verdict', message: 'interrupted; nothing was verified' });
     throw fileFailure(error, scratchDir);

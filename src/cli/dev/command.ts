@@ -41,6 +41,7 @@ export interface DevFlags extends RetentionFlags {
  * @throws CommandFailure
  */
 export async function devCommand(parsed: DevFlags, terminal: Terminal, command: Command): Promise<ExitCode> {
+  terminal.runsUntilStopped?.();
   const given = givenFlags(command);
   // On a terminal, replicas log only problems by default: `dev` reports their starts and exits itself.
   const isQuiet = terminal.isInteractive && parsed.logLevel === 'info' && !given.has('logLevel');

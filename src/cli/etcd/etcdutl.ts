@@ -4,7 +4,7 @@ import type { ReadableFile } from '../../etcd-data/bolt-reader.js';
 import { EtcdDatabase } from '../../etcd-data/database.js';
 import { withFile } from '../../etcd-data/file.js';
 import { statusOf, type DatabaseStatus } from '../../etcd-data/status.js';
-import { describeSystemError } from '../../runtime/errors.js';
+import { checkInterruption, describeSystemError } from '../../runtime/errors.js';
 import { defaultEngine, version as synodVersion } from '../../server/defaults.js';
 import { excludeEtcd } from '../../nodejs/directory.js';
 import { newMemberDirectory } from '../../server/layout.js';
@@ -21,12 +21,10 @@ interface RestoreFlags {
   readonly bumpRevision: number;
 }
 
-/** Scripts for etcdutl take 0 for success, so this is the code that a shell reports after Ctrl-C. */
-const interruptedExitCode = 130;
-
+/** The commands of etcdutl have one code for all signals. */
 export function reportInterruption(terminal: Terminal): ExitCode {
   terminal.note('interrupted');
-  return interruptedExitCode;
+  return exitCodes.interrupted;
 }
 
 /** @throws CommandFailure */
@@ -64,8 +62,7 @@ export async function restoreCommand(
     restoreSnapshot({
       ...options,
       onProgress: (bytes, phase) => {
-        // Until the directory is written, a failed restore leaves nothing behind.
-        if (phase === 'reading') terminal.interrupted.throwIfAborted();
+        checkInterruption(terminal.interrupted);
         show(`${phase === 'reading' ? 'read' : 'wrote'} ${formatSize(bytes)}`);
       },
     }),

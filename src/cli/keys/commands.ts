@@ -6,7 +6,7 @@ import { JsonError, parseJson } from '../../runtime/json-parser.js';
 import { decodeText } from '../../runtime/text.js';
 import { call, type ClientFlags } from '../client.js';
 import { CommandFailure, exitCodes, type ExitCode } from '../errors.js';
-import { printJson, printResult, whenAborted, type Terminal } from '../terminal.js';
+import { printJson, printResult, waitForReader, whenAborted, type Terminal } from '../terminal.js';
 import { checked, invalidInput, unreadable } from './input.js';
 import { bytesText, keyField, keyText, valueField } from './output.js';
 
@@ -56,9 +56,8 @@ export async function putHashCommand(
   return printResult(terminal, flags, { previousValue }, `${previousValue}\n`);
 }
 
-/** Returns the argument, or standard input for `-`. @throws CommandFailure */
-async function readValue(argument: string, terminal: Terminal): Promise<string> {
-  if (argument !== '-') return argument;
+/** Waits for the input of a write. @throws CommandFailure */
+function unlessInterrupted<Input>(input: Promise<Input>, terminal: Terminal): Promise<Input> {
   const interrupted = whenAborted(terminal.interrupted).then(() => {
     throw new CommandFailure({
       kind: 'interrupted',
@@ -66,7 +65,13 @@ async function readValue(argument: string, terminal: Terminal): Promise<string> 
       outcome: 'not-executed',
     });
   });
-  const bytes = await Promise.race([readInput(terminal), interrupted]);
+  return Promise.race([input, interrupted]);
+}
+
+/** Returns the argument, or standard input for `-`. @throws CommandFailure */
+async function readValue(argument: string, terminal: Terminal): Promise<string> {
+  if (argument !== '-') return argument;
+  const bytes = await unlessInterrupted(readInput(terminal), terminal);
   try {
     return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes);
   } catch {
@@ -120,10 +125,21 @@ export async function listCommand(prefix: string, flags: ListFlags, terminal: Te
     for await (const entry of listed) {
       if (json) entries.push(entryToJson(entry, values === true));
       else terminal.out(`${keyText(entry)}${values ? `\t${bytesText(entry.bytes)}` : ''}\n`);
+      if (!(await waitForReader(terminal))) return;
     }
-    if (json) printJson(terminal, { entries });
+    if (json) await printEntries(entries, terminal);
   });
   return exitCodes.done;
+}
+
+/** JSON is printed at the end, because an error takes its place. As one string, it could exceed the limit of V8. */
+async function printEntries(entries: readonly object[], terminal: Terminal): Promise<void> {
+  terminal.out('{"entries":[');
+  for (const [index, entry] of entries.entries()) {
+    printResult(terminal, {}, {}, (index === 0 ? '' : ',') + JSON.stringify(entry));
+    if (!(await waitForReader(terminal))) return;
+  }
+  terminal.out(']}\n');
 }
 
 const changeToJson = (change: Change): object =>
@@ -139,6 +155,7 @@ const describeChange = (change: Change): string =>
 /** Runs until it is interrupted. @throws CommandFailure */
 export async function watchCommand(key: string, flags: WatchFlags, terminal: Terminal): Promise<ExitCode> {
   const { fromRevision, json } = flags;
+  terminal.runsUntilStopped?.();
   await call('watch', flags, terminal, async (clerk) => {
     const from = fromRevision === undefined ? {} : { fromRevision };
     for await (const change of await clerk.watch(keysOf(key, flags), {
@@ -147,7 +164,10 @@ export async function watchCommand(key: string, flags: WatchFlags, terminal: Ter
     })) {
       if (json) printJson(terminal, changeToJson(change));
       else terminal.out(describeChange(change));
+      if (!(await waitForReader(terminal))) return;
     }
+  }).catch((error: unknown) => {
+    if (!terminal.interrupted.aborted) throw error;
   });
   return exitCodes.done;
 }
@@ -195,7 +215,7 @@ export async function transactionCommand(
   flags: ClientFlags,
   terminal: Terminal,
 ): Promise<ExitCode> {
-  const transaction = await readTransaction(path, terminal);
+  const transaction = await unlessInterrupted(readTransaction(path, terminal), terminal);
   const { results, ...outcome } = await call('txn', flags, terminal, (clerk, limits) =>
     clerk.transaction(transaction, limits),
   );

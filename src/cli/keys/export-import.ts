@@ -11,7 +11,7 @@ import { call, clerkFailure, targetOf, type ClientFlags } from '../client.js';
 import { CommandFailure, exitCodes, type ExitCode, type FailureDetails } from '../errors.js';
 import { counted } from '../format.js';
 import { pinoLogger } from '../logger.js';
-import { printJson, printResult, Progress, type Terminal } from '../terminal.js';
+import { printJson, printResult, Progress, waitForReader, type Terminal } from '../terminal.js';
 import { checked, inputName, invalidInput, unreadable } from './input.js';
 import { keyField, valueField } from './output.js';
 
@@ -28,13 +28,16 @@ export async function exportCommand(
   let leased = 0;
   const progress = new Progress(terminal, flags.json ?? false);
   progress.repeat(() => `exported ${counted(exported, 'key')}`, progressIntervalMs);
-  await call('export', flags, terminal, async (clerk, limits) => {
+  const isWhole = await call('export', flags, terminal, async (clerk, limits) => {
     for await (const entry of clerk.list({ prefix }, limits)) {
       printJson(terminal, { ...keyField(entry), ...valueField(entry) });
+      if (!(await waitForReader(terminal))) return false;
       exported += 1;
       if (entry.leaseId !== undefined) leased += 1;
     }
+    return true;
   }).finally(() => progress.end());
+  if (!isWhole) return exitCodes.outputClosed;
   if (leased === 0) return exitCodes.done;
   const warning = `leases are not exported: ${counted(leased, 'key')} with a lease will not expire after an import`;
   if (flags.json)

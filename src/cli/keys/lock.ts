@@ -1,18 +1,15 @@
 import { spawn } from 'node:child_process';
-import { constants } from 'node:os';
 import { isatty } from 'node:tty';
 import type { Lock } from '../../client/lock.js';
+import { ignoresHangup } from '../../nodejs/process-defaults.js';
 import { errorMessage } from '../../runtime/errors.js';
 import { call, type ClientFlags } from '../client.js';
-import { exitCodes, wrongUsage, type ExitCode } from '../errors.js';
+import { exitCodes, signalExitCode, wrongUsage, type ExitCode } from '../errors.js';
 import type { Terminal } from '../terminal.js';
 
 export interface LockFlags extends ClientFlags {
   readonly ttl: number;
 }
-
-/** Added to the number of the signal that has ended a program, as in a shell. */
-const signalExitCode = 128;
 
 /** Runs a program while it has a lock. Passes signals on to it. The program also gets SIGTERM if the lock is lost. */
 async function runWith(lock: Lock, [program = '', ...commandLine]: readonly string[]): Promise<ExitCode> {
@@ -21,20 +18,20 @@ async function runWith(lock: Lock, [program = '', ...commandLine]: readonly stri
   lock.lost.addEventListener('abort', () => child.kill('SIGTERM'));
   const pass = (signal: NodeJS.Signals) => {
     // A terminal sends SIGINT to the program too. Many programs end at once when they get a second one.
-    if (signal === 'SIGTERM' || ![0, 1, 2].some(isatty)) child.kill(signal);
+    if (signal !== 'SIGINT' || ![0, 1, 2].some(isatty)) child.kill(signal);
   };
   process.on('SIGTERM', pass).on('SIGINT', pass);
+  // If this process ended alone, the program would go on without its lock.
+  if (!ignoresHangup()) process.on('SIGHUP', pass);
   try {
     return await new Promise((resolve, reject) => {
       child.once('error', reject);
-      child.once('exit', (code, signal) =>
-        resolve(code ?? signalExitCode + constants.signals[signal ?? 'SIGTERM']),
-      );
+      child.once('exit', (code, signal) => resolve(code ?? signalExitCode(signal ?? 'SIGTERM')));
     });
   } catch (error) {
     throw wrongUsage(`cannot run ${program}: ${errorMessage(error)}`);
   } finally {
-    process.off('SIGTERM', pass).off('SIGINT', pass);
+    process.off('SIGTERM', pass).off('SIGINT', pass).off('SIGHUP', pass);
   }
 }
 

@@ -1,7 +1,7 @@
 import { MembersServiceService as definition } from '../../../gen/synod/members/v1/members.js';
 import { CallError } from '../../rpc/call-error.js';
 import type { ClientFlags } from '../client.js';
-import { CommandFailure, exitCodes, type ExitCode } from '../errors.js';
+import { CommandFailure, exitCodes, interruptedExitCode, type ExitCode } from '../errors.js';
 import { printJson, printResult, type Terminal } from '../terminal.js';
 import { callAnyReplica, fetchMembers, noMajority, refusedByCluster } from './calls.js';
 import { changeMembers, type ChangeStep, type Goal, type ChangeFlags } from './change.js';
@@ -121,9 +121,9 @@ async function follow(
     terminal.note(
       printed === 'agreed'
         ? 'the change is still in progress; run the same command to follow it'
-        : 'the members have not changed; run the same command to retry',
+        : 'the change is not known to be accepted; run the same command to retry',
     );
-    return exitCodes.done;
+    return interruptedExitCode(terminal.interrupted);
   }
 }
 

@@ -48,6 +48,7 @@ const repairCloseLimitMs = 30_000;
 /** Runs a server until it fails, a signal arrives or the parent process exits. @throws CommandFailure */
 export async function runServer(server: ServerDefinition, terminal: Terminal): Promise<ExitCode> {
   server.logger.info('starting', 'starting Synod', { ...buildInfo, nodeVersion: process.versions.node });
+  terminal.runsUntilStopped?.();
   const { parentProcess } = terminal;
   const stopped = whenAborted(
     AbortSignal.any([

@@ -3,9 +3,9 @@ import { addAbortSignal, type Readable } from 'node:stream';
 import type { Clerk } from '../../client/clerk.js';
 import { decodeLines } from '../../runtime/text.js';
 import type { ClientFlags } from '../client.js';
-import { exitCodes, type ExitCode } from '../errors.js';
+import { exitCodes, interruptedExitCode, type ExitCode } from '../errors.js';
 import type { Definition } from '../parser.js';
-import type { Terminal } from '../terminal.js';
+import { waitForReader, type Terminal } from '../terminal.js';
 import { ShellCommands } from './commands.js';
 import { interact } from './interactive.js';
 
@@ -25,6 +25,8 @@ export async function shellCommand(
       throw inputInUse();
     },
     sharedClerks,
+    // The output of the other commands still needs its reader.
+    runsUntilStopped: () => undefined,
   };
   const open = (output: Terminal) => new ShellCommands(definitions, flags, shell, output);
   const isTyped = process.stdin.isTTY && process.stderr.isTTY;
@@ -53,10 +55,11 @@ async function runScript(
       lineNumber += 1;
       const exitCode = await commands.run(line);
       failure ||= exitCode;
+      await waitForReader(terminal);
       if (commands.hasExited || signal.aborted) break;
     }
   } catch (error) {
     if (!signal.aborted) throw error;
   }
-  return failure;
+  return failure || (signal.aborted ? interruptedExitCode(signal) : exitCodes.done);
 }

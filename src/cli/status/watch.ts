@@ -1,7 +1,7 @@
 import { realClock } from '../../nodejs/clock.js';
-import { isAborted } from '../../runtime/abort.js';
+import { checkInterruption } from '../../runtime/errors.js';
 import { clip } from '../layout.js';
-import { printJson, type Terminal } from '../terminal.js';
+import { printJson, waitForReader, type Terminal } from '../terminal.js';
 
 /** The status at one moment. */
 export interface Frame {
@@ -30,24 +30,25 @@ export async function watchStatus(
   }: { readonly intervalMs?: number; readonly count?: number | undefined } = {},
 ): Promise<void> {
   const { interrupted } = terminal;
+  if (count === Infinity) terminal.runsUntilStopped?.();
   const usesScreen = !json && terminal.screen !== undefined;
   let last: Frame | undefined;
   if (usesScreen) terminal.out(control.enterScreen);
   try {
-    for (
-      let printed = 0;
-      printed < count && !isAborted(interrupted) && terminal.isOutputClosed !== true;
-      printed += 1
-    ) {
+    for (let printed = 0; printed < count; printed += 1) {
+      checkInterruption(interrupted);
       const frame = await next();
-      if (isAborted(interrupted)) return;
+      checkInterruption(interrupted);
       if (json) printJson(terminal, frame.json);
       else if (terminal.screen !== undefined) terminal.out(screenText(frame, terminal.screen));
       else if (frame.situation !== last?.situation)
         terminal.out(`${new Date().toISOString()}\n${frame.lines.join('\n')}\n\n`);
       last = frame;
+      if (!(await waitForReader(terminal))) return;
       await realClock.sleep(intervalMs, interrupted);
     }
+  } catch (error) {
+    if (count < Infinity || !interrupted.aborted) throw error;
   } finally {
     if (usesScreen)
       terminal.out(control.leaveScreen + (last === undefined ? '' : `${last.lines.join('\n')}\n`));

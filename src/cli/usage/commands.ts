@@ -157,10 +157,6 @@ async function trafficFrame(prefix: string, flags: UsageFlags, terminal: Termina
 export async function topCommand(prefix: string, flags: UsageFlags, terminal: Terminal): Promise<ExitCode> {
   const next = (): Promise<Frame> => trafficFrame(prefix, flags, terminal);
   // Each sample takes a second by itself.
-  await watchStatus(next, flags.json === true, terminal, { intervalMs: 0, count: flags.count }).catch(
-    (error: unknown) => {
-      if (!terminal.interrupted.aborted) throw error;
-    },
-  );
+  await watchStatus(next, flags.json === true, terminal, { intervalMs: 0, count: flags.count });
   return exitCodes.done;
 }

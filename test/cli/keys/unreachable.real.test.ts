@@ -79,7 +79,7 @@ describe('Commands on an unreachable cluster', () => {
     }
   });
 
-  it('exit with code 0 on Ctrl-C, and report an unknown outcome for a write in flight', async () => {
+  it('exit with code 130 on Ctrl-C, and report an unknown outcome for a write in flight', async () => {
     let requestCount = 0;
     const store = await silentStore(() => (requestCount += 1));
     try {
@@ -99,7 +99,7 @@ describe('Commands on an unreachable cluster', () => {
         await until('the request arrives', hangLimitMs, () => requestCount > before || undefined);
         terminal.interrupt();
         const { exitCode, stdout, stderr } = await running;
-        expect([exitCode, stdout]).to.deep.equal([0, '']);
+        expect([exitCode, stdout]).to.deep.equal([130, '']);
         expect(stderr).to.match(pattern);
       }
     } finally {
@@ -113,7 +113,7 @@ describe('Commands on an unreachable cluster', () => {
     const running = runCommandLine(['put', 'key', '-'], terminal);
     terminal.interrupt();
     expect(await running).to.deep.equal({
-      exitCode: 0,
+      exitCode: 130,
       stdout: '',
       stderr: 'synod: interrupted; nothing was written\n',
     });

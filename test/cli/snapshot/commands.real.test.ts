@@ -144,7 +144,7 @@ describe('synod snapshot', () => {
         setTimeout(() => terminal.interrupt(), 100);
         const commandLine = ['snapshot', 'save', inDirectory('x'), '--endpoints', silent.address];
         expect(await runCommandLine(commandLine, terminal)).to.deep.equal({
-          exitCode: 0,
+          exitCode: 130,
           stdout: '',
           stderr: 'synod: interrupted; nothing was saved\n',
         });
