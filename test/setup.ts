@@ -3,6 +3,3 @@ import { seed } from './support/run-settings.js';
 
 // Mocha loads this file before all tests, so that the seed of a run also determines its property tests.
 fc.configureGlobal({ seed });
-
-// The default action would skip the handler that kills the processes of the tests.
-process.once('SIGTERM', () => process.exit(143));

@@ -35,6 +35,11 @@ process.on('exit', () => {
   for (const child of running) child.kill('SIGKILL');
 });
 
+/** The default action would skip that handler. It listens only while processes run, because a busy simulation would never call it. */
+function exitOnTermination(): void {
+  if (process.listenerCount('SIGTERM') === 1) process.exit(143);
+}
+
 /**
  * A child process of a test. Of the environment it inherits only PATH. If it crashes, its whole output is saved in `build/crashes`,
  * because the test may fail for a later reason, or not at all.
@@ -69,10 +74,12 @@ export class TestProcess {
     for (const stream of ['stdout', 'stderr'] as const)
       this.#child[stream]?.setEncoding('utf8').on('data', (text: string) => this.#record(stream, text));
     this.#child.stdin?.on('error', () => undefined);
+    if (running.size === 0) process.on('SIGTERM', exitOnTermination);
     running.add(this);
     this.exited = new Promise((resolve) => {
       this.#child.once('close', (code, signal) => {
         running.delete(this);
+        if (running.size === 0) process.off('SIGTERM', exitOnTermination);
         this.exit = code ?? signal!;
         if (crashSignals.includes(this.exit)) this.#saveCrash(commandLine);
         resolve({ exit: this.exit, stdout: this.stdout, stderr: this.stderr });
