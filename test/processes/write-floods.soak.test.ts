@@ -5,6 +5,7 @@ import { expect } from 'chai';
 import { Clerk } from '../../src/index.js';
 import { EtcdClient, put } from '../api/etcd/etcd-client.js';
 import { hangLimitMs } from '../support/run-settings.js';
+import { until } from '../support/until.js';
 import { flaggedCluster, type FlaggedCluster } from './flagged-cluster.js';
 import type { Flood } from './flood.js';
 
@@ -31,6 +32,20 @@ describe('floods of writes at a replica with a heap of 256 MiB', function () {
     return outcomes.flatMap((outcome) => (outcome.status === 'rejected' ? [String(outcome.reason)] : []));
   }
 
+  /** Returns the revision. */
+  const quietPut = async (): Promise<number> =>
+    Number((await cluster.client(1).put(put('quiet', 'v'.repeat(4096)))).header!.revision);
+
+  /** Sums a counter over its labels and the replicas. */
+  async function total(name: string): Promise<number> {
+    const pages = cluster.addresses.map(async (address) => (await fetch(`http://${address}/metrics`)).text());
+    const lines = (await Promise.all(pages))
+      .flatMap((page) => page.split('\n'))
+      .filter((line) => line.startsWith(name));
+    expect(lines, name).not.to.be.empty;
+    return lines.reduce((sum, line) => sum + Number(line.split(' ').at(-1)), 0);
+  }
+
   before(async () => {
     cluster = await flaggedCluster([], { NODE_OPTIONS: '--max-old-space-size=256' });
     await cluster.start();
@@ -51,16 +66,27 @@ describe('floods of writes at a replica with a heap of 256 MiB', function () {
     expect(await flood(1, 1000, 50_000)).to.deep.equal([]);
   });
 
-  it('slow the stream of a clerk down', async () => {
-    const clerk = new Clerk({ endpoints: cluster.addresses, timeoutMs: hangLimitMs });
+  it('slow the stream of a clerk down, and reject nothing', async () => {
+    const clerk = new Clerk({
+      endpoints: cluster.addresses,
+      timeoutMs: hangLimitMs,
+      attemptTimeoutMs: hangLimitMs,
+    });
     const value = 'v'.repeat(50_000);
+    const delayed = await total('synod_requests_delayed_total');
+    const rejected = await total('synod_requests_rejected_total');
+    const revision = await quietPut();
     const puts = Array.from({ length: 1000 }, (_, index) => clerk.put(`key/${index % 16}`, value));
     await Promise.all(puts).finally(() => clerk.close());
+    expect(await quietPut()).to.equal(revision + 1001);
+    expect(await total('synod_requests_delayed_total')).to.be.above(delayed);
+    // The clerk would hide rejections by its retries.
+    expect(await total('synod_requests_rejected_total')).to.equal(rejected);
   });
 
   it('from many connections leave room for a quiet client', async () => {
     const flooded = flood(32, 400, 1_000_000);
-    for (let count = 0; count < 30; count += 1) await cluster.client(1).put(put('quiet', 'v'.repeat(4096)));
+    for (let count = 0; count < 30; count += 1) await quietPut();
     for (const error of await flooded) expect(error).to.match(/too many requests|too much incomplete/);
   });
 
@@ -75,10 +101,20 @@ describe('floods of writes at a replica with a heap of 256 MiB', function () {
         cluster.addresses[0]!,
       ]);
       const exited = once(child, 'exit');
-      const written = { bytes: 0 };
-      child.on('message', (responses: number) => (written.bytes = responses * valueBytes));
       try {
-        while (written.bytes < 100e6) await cluster.client(1).put(put('quiet', 'v'.repeat(4096)));
+        // Each write has a revision, so the gaps count the writes of the flood that precede a quiet one.
+        const gaps: number[] = [];
+        let revision = await quietPut();
+        let floodWrites = 0;
+        await until('the flood has written 100 MB', 4 * hangLimitMs, async () => {
+          const gap = (await quietPut()) - revision - 1;
+          revision += gap + 1;
+          floodWrites += gap;
+          gaps.push(gap);
+          return floodWrites * valueBytes >= 100e6 || undefined;
+        });
+        // In a single queue, each quiet write would wait for all open requests.
+        expect(Math.max(...gaps), gaps.join()).to.be.below(openRequests / 8);
       } finally {
         child.kill('SIGKILL');
         await exited;
