@@ -1,7 +1,7 @@
 /** Exit code 0 means that the work is whole, nothing good is destroyed, and nothing half made is later taken for whole. */
 import { expect } from 'chai';
 import { once } from 'node:events';
-import { cpSync, existsSync, readFileSync, rmSync, statSync, truncateSync } from 'node:fs';
+import { cpSync, existsSync, readdirSync, readFileSync, rmSync, statSync, truncateSync } from 'node:fs';
 import { createServer, type AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { synodProgram } from '../../../src/cli/program.js';
@@ -34,7 +34,7 @@ function start({ line, input = '' }: Row, wrapper: readonly string[] = [], own =
   return command;
 }
 
-const shell = (script: string): string[] => ['bash', '-o', 'pipefail', '-c', script, '-'];
+const shell = (script: string): string[] => ['bash', '--norc', '-o', 'pipefail', '-c', script, '-'];
 
 /** Runs a command, and disturbs some of its system calls. */
 async function injected(row: Row, calls: string, fault: string, path?: string): Promise<ExitedProcess> {
@@ -204,6 +204,21 @@ describe('a command that meets a mishap', function () {
   );
   for (const { row, title, meet } of new Set([...variantsOfRun(cells, 13), ...essential]))
     it(`${row.line}: ${title}`, () => prepare(row).then(meet));
+
+  it('snapshot save: a second run that is killed, while the first is about to finish', async () => {
+    const row = rows.find(({ line }) => line === 'snapshot save $OUT/file @')!;
+    const first = start(row, [
+      'strace',
+      '-Df',
+      '-etrace=fdatasync',
+      '-einject=fdatasync:signal=SIGSTOP:when=1',
+    ]);
+    await first.printed('stderr', /stopped by SIGSTOP/);
+    const second = await injected(row, 'pwrite64', 'signal=SIGKILL:when=2');
+    first.kill('SIGCONT');
+    await expectTruth(row, await first.exited, second);
+    expect(readdirSync(variables.OUT)).to.deep.equal(['file']);
+  });
 
   const exporting = { line: 'export k/ @' };
 
