@@ -228,10 +228,9 @@ export const omnipaxosMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'engines/omnipaxos/recovery.js',
-        find: 'this.#end = Math.min(this.#end, record.from);',
+        find: 'this.#truncate(record.from);',
         replace: '',
       },
-      { file: 'engines/omnipaxos/recovery.js', find: 'this.#values.delete(slot);', replace: '' },
     ],
   },
   {

@@ -156,7 +156,7 @@ describe('synod snapshot', () => {
 
     it('exits with code 74 if the file cannot be written', async () => {
       const file = inDirectory(join('nowhere', 'backup'));
-      await expectFailure(save(file), failed(74, /no such file or directory.*nowhere/));
+      await expectFailure(save(file), failed(74, /nowhere.*no such file or directory/));
     });
   });
 
