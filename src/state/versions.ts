@@ -59,6 +59,8 @@ export interface StateVersion {
   readonly copiesRows: boolean;
   /** Sessions and request ids belong to users, and a full table evicts from the user with the most; see shares.ts. */
   readonly hasOwners: boolean;
+  /** A quota can let existing keys grow beyond its limit of bytes. */
+  readonly hasQuotaHeadroom: boolean;
   /** A replica writes the snapshot format of the active version, so that replicas that are not upgraded yet can read it. */
   readonly snapshotFormat: number;
   /** Length of the digest. A version can only append fields; see `digestOf`. */
@@ -98,6 +100,7 @@ const initial: StateVersion = {
   hasQuotas: false,
   copiesRows: false,
   hasOwners: false,
+  hasQuotaHeadroom: false,
   snapshotFormat: 1,
   digestBytes: 48,
 };
@@ -190,6 +193,12 @@ const withBoundedSlots: StateVersion = {
   copiesRows: true,
 };
 
+const withQuotaHeadroom: StateVersion = {
+  ...withBoundedSlots,
+  number: 16,
+  hasQuotaHeadroom: true,
+};
+
 const all = [
   initial,
   withWriteHashes,
@@ -206,10 +215,11 @@ const all = [
   withDeferredDeletions,
   withErasures,
   withBoundedSlots,
+  withQuotaHeadroom,
 ];
 
 /** New clusters start with this version. */
-export const latestVersion = withBoundedSlots;
+export const latestVersion = withQuotaHeadroom;
 
 /** The range of state versions that this release can apply. */
 export const stateVersions = { minimum: initial.number, maximum: latestVersion.number } as const;
