@@ -10,6 +10,7 @@ import { historyOf } from '../../state/history-id.js';
 import { UnsupportedSnapshot } from '../../state/snapshot/format.js';
 import { damaged, isExplained, SnapshotError } from './errors.js';
 import {
+  heldRevision,
   openingOf,
   type Loaded,
   type LoadOptions,
@@ -67,7 +68,9 @@ export class EtcdReader implements SnapshotReader {
         throw new RangeError('its hash is missing');
       if (database.bolt.hasHash && hashCheck !== 'skipped') await loadVerified(target, database, path);
       else await loadDatabase(target.state, database, target.afterStep);
-      return { digest: target.state.digest(), isOwn };
+      const { layout } = (await openingOf(ownChunks(database))).administration;
+      const revision = target.state.versions?.revision ?? 0;
+      return { digest: target.state.digest(), isOwn, completeThrough: heldRevision({ revision, layout }) };
     } catch (error) {
       const isOfSystem = error instanceof Error && 'syscall' in error;
       throw isExplained(error) || error instanceof UnsupportedSnapshot || isOfSystem
@@ -99,8 +102,9 @@ async function loadVerified(
 async function openingIn(database: EtcdDatabase): Promise<Opening> {
   const isOwn = await database.isOwn();
   if (isOwn && !database.bolt.hasHash) throw new RangeError('its hash is missing');
-  async function* chunks(): AsyncGenerator<Uint8Array> {
-    if (isOwn) for await (const { value } of database.bolt.entries(ownBucket)) yield value;
-  }
-  return openingOf(chunks());
+  return openingOf(ownChunks(database));
+}
+
+async function* ownChunks(database: EtcdDatabase): AsyncGenerator<Uint8Array> {
+  if (await database.isOwn()) for await (const { value } of database.bolt.entries(ownBucket)) yield value;
 }

@@ -27,6 +27,8 @@ export interface LoadOptions {
   readonly hashCheck?: 'required' | 'skipped';
   /** Called with the number of bytes read from the file so far, and then with those written to the directory. */
   readonly onProgress?: (bytes: number, phase: 'reading' | 'writing') => void;
+  /** Called when the files have been read and verified. */
+  readonly onLoaded?: (loaded: Loaded) => void;
 }
 
 export interface LoadTarget {
@@ -41,6 +43,8 @@ export interface Loaded {
   readonly digest: Uint8Array;
   /** False if etcd wrote the file. */
   readonly isOwn: boolean;
+  /** The state has every write of the saved cluster through this revision. 0 for a file that is older than revisions. */
+  readonly completeThrough: number;
 }
 
 /** A snapshot in either format, of which only the small parts are in memory. */

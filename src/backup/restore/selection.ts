@@ -13,7 +13,7 @@ import { layoutOf, newestParts, restoredGroup, restoredRoot } from '../../state/
 import { partAt } from '../../state/shards/search.js';
 import { allKeys, overlaps, quotedKey } from '../../state/shards/spans.js';
 import { SnapshotError } from './errors.js';
-import type { Loaded, LoadOptions, LoadTarget, SavedFile } from './reader.js';
+import { heldRevision, type Loaded, type LoadOptions, type LoadTarget, type SavedFile } from './reader.js';
 import { openSavedFile, savedOpening } from './saved-file.js';
 
 export interface GroupOptions {
@@ -87,6 +87,12 @@ function selection(
     (layout === undefined || partAt(layout.shards, key).group === group);
 }
 
+/** Returns the revision of the oldest file that supplies keys. @param opened is of an archive, which has corrected its revision */
+function completeRevision(files: readonly SavedFile[], opened: SavedFile | undefined): number {
+  const sources = new Set(newestParts(files).flatMap(({ part }) => part ?? []));
+  return Math.min(...Array.from(sources, (file) => (file === opened ? file.revision : heldRevision(file))));
+}
+
 /** Fills a new state with the present versions of the selected keys. @throws SnapshotError */
 export async function loadSelection(
   { state, afterStep }: LoadTarget,
@@ -145,5 +151,10 @@ export async function loadSelection(
     else
       state.beginGroup({ clusterId: origin, group, vacancy: vacancyOf(group) }, restoredGroup(layout, group));
   };
-  return { digest: state.digest(), isOwn: true, place };
+  return {
+    digest: state.digest(),
+    isOwn: true,
+    place,
+    completeThrough: completeRevision(files, options.opened),
+  };
 }

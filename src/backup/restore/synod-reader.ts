@@ -11,6 +11,7 @@ import { isTombstone, revisionOf, type Version } from '../../state/mvcc/version.
 import { readSnapshot } from '../../storage/snapshots/stream.js';
 import { SnapshotError } from './errors.js';
 import {
+  heldRevision,
   openingOf,
   type Loaded,
   type LoadOptions,
@@ -58,7 +59,9 @@ export class SynodReader implements SnapshotReader {
     }
     const { digest } = await incoming.finish();
     await incoming.install();
-    return { digest, isOwn: true };
+    const { layout } = state.administration;
+    const revision = state.versions?.revision ?? 0;
+    return { digest, isOwn: true, completeThrough: heldRevision({ revision, layout }) };
   }
 }
 

@@ -2,7 +2,7 @@ import { stat } from 'node:fs/promises';
 import { isDraft } from '../../backup/draft.js';
 import { obstaclesIn, restoreInto } from '../../backup/restore/target.js';
 import { peerAddressOf } from '../../server/addresses.js';
-import { restoreSnapshot } from '../../backup/restore/restore.js';
+import { restoreSnapshot, type RestoredSnapshot } from '../../backup/restore/restore.js';
 import { savedGroups } from '../../backup/restore/selection.js';
 import type { MemberOption } from '../../server/members.js';
 import { replicaAddresses } from '../dev/command.js';
@@ -57,14 +57,25 @@ export async function restoreCommand(
     const message = `interrupted; ${dataDir} is incomplete; run the same command again`;
     throw new CommandFailure({ kind: 'interrupted', message });
   });
-  const { through, keys, revision, digest, clusterId } = await withProgress(flags, terminal, (show) =>
-    Promise.race([restoreTarget(file, flags, target, archived, show), interrupted]),
+  const { through, keys, revision, completeThrough, digest, clusterId } = await withProgress(
+    flags,
+    terminal,
+    (show) => Promise.race([restoreTarget(file, flags, target, archived, show), interrupted]),
   ).catch((error: unknown) => {
     throw fileFailure(error, file);
   });
   await archived?.record();
   printFields(
-    { file, through, keys, revision, digest, clusterId, ...(archived && archivedFields(archived)) },
+    {
+      file,
+      through,
+      keys,
+      revision,
+      completeThrough,
+      digest,
+      clusterId,
+      ...(archived && archivedFields(archived)),
+    },
     flags,
     terminal,
     archived && { warnings: archived.warnings, commands: memberCommands(file, flags, archived) },
@@ -89,7 +100,7 @@ function groupAdvice(groups: readonly number[], group: number | undefined): stri
     : `it serves no client before \`synod group add ENDPOINT\` at the restored group 1, or with \`--as ${group}\` at the old one`;
 }
 
-type Restored = Awaited<ReturnType<typeof restoreSnapshot>>;
+type Restored = RestoredSnapshot & { readonly completeThrough: number };
 
 /** A cluster for `dev` is whole only with all of its replicas and its configuration. */
 function restoreTarget(
@@ -117,7 +128,8 @@ async function restoreAll(
   show: ShowProgress,
 ): Promise<Restored> {
   const size = formatSize((await stat(path)).size);
-  let restored: Restored | undefined;
+  let restored: RestoredSnapshot | undefined;
+  let completeThrough = 0;
   for (const { id, directory: dataDirectory } of directories) {
     restored = await restoreSnapshot({
       path,
@@ -129,6 +141,7 @@ async function restoreAll(
       opened: archived?.moment.file,
       group,
       newerPaths: newer,
+      onLoaded: (loaded) => void (completeThrough = loaded.completeThrough),
       onProgress: (bytes, phase) => {
         const done = formatSize(bytes);
         const read = (group ?? newer ?? archived) === undefined ? `read ${done} of ${size}` : `took ${done}`;
@@ -137,7 +150,7 @@ async function restoreAll(
     });
   }
   if (restored === undefined) throw new Error('no replica to restore');
-  return restored;
+  return { ...restored, completeThrough };
 }
 
 /** The directories to create. */
