@@ -2,7 +2,7 @@
 
 import { historyAliasOf, historyIdOf } from '../../state/history-id.js';
 import type { SavedFile } from '../restore/reader.js';
-import { savedOpening } from '../restore/saved-file.js';
+import { openSavedFile, savedOpening } from '../restore/saved-file.js';
 import type { Archive, Moment } from './archive.js';
 import type { ArchivedHistory } from './histories.js';
 import type { NamedFile } from './names.js';
@@ -16,7 +16,6 @@ export interface LatestState {
 
 interface Backup extends NamedFile {
   readonly history: ArchivedHistory;
-  readonly revision: number;
 }
 
 async function endOfArchive(archive: Archive): Promise<Moment | undefined> {
@@ -37,36 +36,53 @@ export class LatestStates {
   readonly histories: ArchivedHistory[];
   readonly directory: string;
   readonly #backups: Backup[] = [];
+  readonly #savedRevisions = new Map<ArchivedHistory, number>();
 
   private constructor(private readonly archive: Archive) {
     this.directory = archive.directory;
     this.histories = [...archive.histories];
   }
 
-  /** Reads only the start of each backup. */
   static async in(archive: Archive): Promise<LatestStates> {
     const states = new LatestStates(archive);
     for (const backup of archive.backups) await states.#add(backup);
-    states.#backups.sort((one, other) => one.revision - other.revision).reverse();
+    if (states.histories.length > 1) for (const history of states.histories) await states.#measure(history);
     return states;
   }
 
+  /** Shows which of several histories have any writes. */
   of(history: ArchivedHistory): { readonly highestRevision: number } {
-    const saved = this.#backups.find((backup) => backup.history === history)?.revision ?? 0;
-    return { highestRevision: Math.max(saved, this.archive.of(history).highestRevision) };
+    return { highestRevision: this.#savedRevisions.get(history) ?? this.archive.of(history).highestRevision };
   }
 
-  /** Passes over damaged files, which the archive records as its problems. */
+  /** Verifies the newest backup of each replica. Passes over damaged files, which the archive records as its problems. */
   async find(history: ArchivedHistory): Promise<LatestState | undefined> {
     const moment = await endOfArchive(this.archive.of(history));
-    const archivedRevision = moment?.revision ?? -1;
-    for (const backup of this.#backups) {
-      if (backup.history !== history || backup.revision <= archivedRevision) continue;
-      const file = await this.archive.verified(backup.path);
-      if (file !== undefined && file.revision > archivedRevision)
-        return { file, timeMs: backup.timeMs, moment: undefined };
+    const intact = new Map<string, LatestState & { readonly timeMs: number }>();
+    for (const { owner, path, timeMs } of this.#backupsOf(history).toReversed()) {
+      const file = intact.has(owner) ? undefined : await this.archive.verified(path);
+      if (file !== undefined) intact.set(owner, { file, timeMs, moment: undefined });
     }
-    return moment && { file: moment.file, timeMs: moment.timeMs, moment };
+    const saved = [...intact.values()]
+      .sort((one, other) => one.file.revision - other.file.revision || one.timeMs - other.timeMs)
+      .at(-1);
+    if (moment === undefined || (saved !== undefined && saved.file.revision > moment.revision)) return saved;
+    return { file: moment.file, timeMs: moment.timeMs, moment };
+  }
+
+  /** Those of each replica are in the order in which it saved them. */
+  #backupsOf(history: ArchivedHistory): Backup[] {
+    return this.#backups.filter((backup) => backup.history === history);
+  }
+
+  /** The header of a file in etcd's format describes an empty store, so only the keys show the revision. */
+  async #measure(history: ArchivedHistory): Promise<void> {
+    const newest = new Map(this.#backupsOf(history).map((backup) => [backup.owner, backup]));
+    for (const { path, files } of newest.values()) {
+      if (this.of(history).highestRevision > 1) return;
+      const file = await openSavedFile(path, files).catch(() => this.archive.verified(path));
+      if (file !== undefined) this.#savedRevisions.set(history, file.revision);
+    }
   }
 
   async #add(backup: NamedFile): Promise<void> {
@@ -93,6 +109,6 @@ export class LatestStates {
       stretches: [],
     };
     if (known === undefined) this.histories.push(history);
-    this.#backups.push({ ...backup, history, revision: header.revisions?.revision ?? 0 });
+    this.#backups.push({ ...backup, history });
   }
 }
