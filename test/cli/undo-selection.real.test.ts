@@ -52,6 +52,43 @@ describe('the keys of synod undo', () => {
       },
     ));
 
+  it('return to a full quota, after the deletions and the shorter values have made room', () =>
+    Groups.with({ groups: 1 }, async (groups) => {
+      const client = etcdAt(groups)(1);
+      const quota = (...words: string[]) =>
+        runClient(['quota', 'set', 'k/', ...words, '--endpoints', groups.endpoints(1).join()]);
+      const clerk = groups.clerk();
+      const fill = async (prefix: string, count: number) => {
+        for (let start = 0; start < count; start += 100)
+          await clerk.transaction({
+            then: Array.from({ length: 100 }, (_, index) => ({
+              put: `${prefix}${start + index}`,
+              value: '',
+            })),
+          });
+      };
+      await quota('--keys', '1000');
+      await fill('k/old/', 600);
+      const keys = await keysOf(client);
+      const to = `${(await allOf(client)).header!.revision}`;
+      await clerk.transaction({ then: [{ delete: { prefix: 'k/' } }] });
+      await fill('k/new/', 1000);
+      const kept = await undo(groups, 'k/', '--to', to, '--yes');
+      expect([kept.exitCode, (await keysOf(client)).length]).to.deep.equal([exitCodes.refused, 1000]);
+      const { stdout, stderr } = await undo(groups, 'k/', '--to', to, '--delete-new', '--yes');
+      expect(stdout, stderr).to.include('600 keys restored, 1000 keys deleted');
+      expect(await keysOf(client)).to.deep.equal(keys);
+      const hundreds = [...stdout.matchAll(/restore "k.old.(\d)00"/g)].map(([, digit]) => digit);
+      expect(hundreds.join(''), 'the order of creation').to.equal('12345');
+
+      await quota('--bytes', '6000');
+      await clerk.transaction({ then: [{ delete: { prefix: 'k/' } }] });
+      await client.put(put('k/old/599', 'x'.repeat(5900)));
+      expect((await undo(groups, 'k/', '--to', to, '--yes')).stdout).to.include(
+        '599 keys restored, 1 key reverted',
+      );
+    }));
+
   it('are those of several prefixes and exact keys, for a user who may read no others', () =>
     Groups.with({ groups: 2, optionsOf: () => ({ bcryptCost: 4 }) }, async (groups) => {
       await groups.allow('shop/');

@@ -11,6 +11,8 @@ export interface UndoStep {
   readonly target: KeyState | undefined;
   /** Of the key as it was found; 0 if it does not exist. */
   readonly revision: number;
+  /** The step deletes the key, or shortens its value. */
+  readonly freesRoom?: boolean;
 }
 
 export const isWrite = (action: string): boolean => ['restore', 'revert', 'delete'].includes(action);
@@ -34,7 +36,8 @@ export async function* undoSteps(
     const isChanged = present ? present.modRevision > seenRevision : seen !== undefined;
     const write = target ? (present ? 'revert' : 'restore') : 'delete';
     const action = write === 'delete' && !deletesNew ? 'new' : isChanged ? 'changed' : write;
-    yield { key, action, target, revision: present?.modRevision ?? 0 };
+    const freesRoom = target === undefined || target.value.length < (present?.value.length ?? 0);
+    yield { key, action, target, freesRoom, revision: present?.modRevision ?? 0 };
   }
 }
 

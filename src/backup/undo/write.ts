@@ -1,6 +1,7 @@
 /**
  * Writes the steps of an undo in their order, with consecutive keys of one unit in one transaction. A transaction that fails is divided
  * until the key that causes it is alone, so only that key is skipped. No API reports the request limits, so they are learnt from refusals.
+ * So is a full quota: the steps that free room then go first, and the others follow in their order.
  */
 
 import type { Clerk } from '../../client/clerk.js';
@@ -8,12 +9,15 @@ import { ClerkError } from '../../client/errors.js';
 import type { CallLimits } from '../../client/retry-loop.js';
 import type { Step, Transaction } from '../../client/store.js';
 import type { UnitNamer } from '../../client/units.js';
+import { ExternalSort } from '../../nodejs/external-sort.js';
 import { fromBinaryString } from '../../runtime/bytes.js';
 import { hasReason } from '../key-states.js';
 import { bytesOfStep, isWrite, type UndoStep } from './plan.js';
 
 export type Outcome = UndoStep['action'] | 'lease-ended' | 'too-large';
 export type Report = (key: string, outcome: Outcome) => Promise<void>;
+
+type Steps = AsyncIterable<UndoStep> | Iterable<UndoStep>;
 
 const knownLeasesLimit = 10_000;
 /** Bounds the tags, lengths and numbers of a compare and a write. */
@@ -41,6 +45,8 @@ export class UndoWriter {
   #limitSteps = 128;
   #limitBytes = 1024 * 1024;
   readonly #endedLeases = new Set<string | undefined>();
+  readonly #postponed = new ExternalSort<UndoStep>({ bytesOf: bytesOfStep });
+  #stage: 'in-order' | 'freeing-room' | 'postponed' = 'in-order';
 
   constructor(
     private readonly clerk: Pick<Clerk, 'transaction'>,
@@ -49,8 +55,18 @@ export class UndoWriter {
     private readonly report: Report,
   ) {}
 
-  /** @throws ClerkError */
-  async write(steps: AsyncIterable<UndoStep> | Iterable<UndoStep>): Promise<void> {
+  /** Can be called once. @throws ClerkError */
+  async write(steps: Steps): Promise<void> {
+    try {
+      await this.#writeInBatches(steps);
+      this.#stage = 'postponed';
+      await this.#writeInBatches(this.#postponed.sorted());
+    } finally {
+      await this.#postponed.close();
+    }
+  }
+
+  async #writeInBatches(steps: Steps): Promise<void> {
     const batch: UndoStep[] = [];
     let bytes = 0;
     for await (const step of steps) {
@@ -75,12 +91,24 @@ export class UndoWriter {
     return this.unitOf(first.key) === this.unitOf(step.key);
   }
 
-  async #writeBatch(batch: readonly UndoStep[]): Promise<void> {
+  /** Returns the steps that free room. */
+  async #postponeOthers(steps: readonly UndoStep[]): Promise<UndoStep[]> {
+    for (const step of steps) if (!step.freesRoom) await this.#postponed.add(step);
+    return steps.filter(({ freesRoom }) => freesRoom);
+  }
+
+  async #writeBatch(steps: readonly UndoStep[]): Promise<void> {
+    const batch = this.#stage === 'freeing-room' ? await this.#postponeOthers(steps) : steps;
+    if (batch.length === 0) return;
     const failure = await this.#attempt(batch);
+    if (failure === 'no-room') {
+      this.#stage = 'freeing-room';
+      return this.#writeBatch(batch);
+    }
     if (failure !== undefined && batch.length > 1) {
       const half = Math.ceil(batch.length / 2);
-      await this.write(batch.slice(0, half));
-      await this.write(batch.slice(half));
+      await this.#writeInBatches(batch.slice(0, half));
+      await this.#writeInBatches(batch.slice(half));
       return;
     }
     for (const { key, action, target } of batch) {
@@ -93,12 +121,14 @@ export class UndoWriter {
   }
 
   /** Returns why nothing was written. */
-  async #attempt(batch: readonly UndoStep[]): Promise<Outcome | undefined> {
+  async #attempt(batch: readonly UndoStep[]): Promise<Outcome | 'no-room' | undefined> {
     try {
       const { succeeded } = await this.clerk.transaction(transactionOf(batch), this.limits);
       return succeeded ? undefined : 'changed';
     } catch (error) {
       if (hasReason(error, 'LEASE_NOT_FOUND')) return 'lease-ended';
+      // A deletion frees the quota of the whole store only after a compaction.
+      if (this.#stage === 'in-order' && isRefusal(error, /quota exceeded for prefix/)) return 'no-room';
       const bytes = batch.reduce((sum, step) => sum + requestBytesOf(step), 0);
       if (isRefusal(error, /too many operations/)) this.#limitSteps = Math.ceil(batch.length / 2);
       else if (isRefusal(error, /too large|larger than max/))
