@@ -104,7 +104,7 @@ export function storeMethods({
   const { local } = queries;
   const execute: ExecuteQuery = queryExecutor(replica, queries, services);
   local.readAll = (signal) => readAllGroups(replica, queries, signal);
-  local.followChanges = followChanges(tasks, routedFeed, local.clock);
+  local.followChanges = followChanges(tasks, routedFeed, queries);
   const group = { replica, execute, local, hasAccessFile: access?.file !== undefined };
   methods.push(...shardMethods(group, queries), ...usageMethods(replica, queries));
   const passedOn = methods.filter(({ path }) => keyServices.test(path) || rootServices.test(path));

@@ -48,7 +48,7 @@ async function leaseEntries({ leases }: StoreView, slices: TimeSlices): Promise<
 
 const named = (name: string, value: Uint8Array): Entry => ({ key: fromBinaryString(name), value });
 
-const authBuckets = ({ isEnabled, revision, users, roles }: Auth): Record<string, Entry[]> => ({
+export const authBuckets = ({ isEnabled, revision, users, roles }: Auth): Record<string, Entry[]> => ({
   auth: [named('authEnabled', Uint8Array.of(Number(isEnabled))), named('authRevision', bigEndian(revision))],
   authUsers: byName(users).map(([name, { passwordHash, roles: held }]) => {
     const user = {

@@ -1,4 +1,5 @@
 import type { CancelSignal } from '../runtime/cancellation.js';
+import type { Hash64 } from '../runtime/hash.js';
 import type { StoreEvent } from '../state/mvcc/chunk.js';
 
 /** Receives the changes of all keys in all groups, in order and each once. */
@@ -20,6 +21,8 @@ export interface ChangeFollower {
   resume(): void;
   /** Calls back with a revision through which everything was received, if that includes all writes from before the call. @throws CallError */
   confirm(onConfirmed: (revision: number) => void): Promise<void>;
+  /** Reads all keys at a revision, and returns the sum of their `portableVersion`. @throws CallError */
+  hashAt(revision: number): Promise<Hash64 | 'compacted' | 'in-future'>;
   close(): void;
 }
 

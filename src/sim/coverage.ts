@@ -86,6 +86,8 @@ export const archiveCounters = [
   'pause',
   'isolation',
   'wipe of the cluster',
+  'rollback of the cluster',
+  'rollbacks detected',
   'step of the wall clock',
   'lost file',
   'emptied directory',

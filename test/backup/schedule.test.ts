@@ -117,6 +117,15 @@ describe('the backups of a replica', function () {
     });
   }
 
+  it('continue their chain after a restart, although only the newest backup has the users', async () => {
+    const { cluster, pass, restart, logged } = await started({ intervalMs: 2000 });
+    cluster.stopClient();
+    await pass(5000);
+    restart();
+    await pass(3000);
+    expect(logged('archive-gap')).to.deep.equal([]);
+  });
+
   it('repeat a failed backup although the clock that caused it is right again', async () => {
     const { savers, files, pass, backups } = await started({ archive: false });
     files.capacityBytes = 0;

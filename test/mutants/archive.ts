@@ -57,6 +57,18 @@ export const archiveMutants: readonly Mutant[] = [
   },
   {
     ...simulated,
+    name: 'reached-revision-continues-a-chain',
+    rule: 'archive: a chain is continued only if it restores the keys of the cluster',
+    edits: [{ file: 'backup/archive/continuity.js', find: 'sameHash(live, restored)', replace: 'true' }],
+  },
+  {
+    ...simulated,
+    name: 'last-name-is-the-latest-backup',
+    rule: 'backups: the newest backup of each replica is verified',
+    edits: [{ file: 'backup/archive/latest.js', find: 'intact.has(owner)', replace: 'intact.size > 0' }],
+  },
+  {
+    ...simulated,
     name: 'written-means-restorable',
     rule: 'backups: a lost file is noticed, and a new backup follows',
     edits: [

@@ -1,22 +1,24 @@
 import type { Place } from '../../../gen/synod/shard/v1/state.js';
+import type { ChangeFollower } from '../../replica/change-follower.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import { notAcrossGroups } from '../../replica/shards/local-group.js';
+import { CallError } from '../../rpc/call-error.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
+import { HashSum } from '../../runtime/hash.js';
+import { TimeSlices } from '../../runtime/time-slices.js';
 import { isTimed } from '../../state/mvcc/leases.js';
 import { emptyStore } from '../../state/mvcc/store.js';
-import { hashBytes, versionOf, type Version } from '../../state/mvcc/version.js';
+import { portableVersion, type Version } from '../../state/mvcc/version.js';
 import { rootGroup } from '../../state/shards/map.js';
 import { mapOf } from '../../state/shards/map-versions.js';
 import { layoutOf } from '../../state/shards/restore.js';
 import { allKeys, endless } from '../../state/shards/spans.js';
 import type { SavedKeys } from '../../state/snapshot/saved-keys.js';
 import { VersionedTexts } from '../../state/versioned-texts.js';
+import { toEtcdError } from '../etcd/errors.js';
 import { renewalIntervalMs } from './backup-views.js';
 import { notSent } from './group-stream.js';
 import { highestRevision, versionFromWire, type GroupQueries } from './queries.js';
-
-const hashed = ({ key, value, createRevision, modRevision, version, lease }: Version): Version =>
-  versionOf(key, hashBytes(key), hashBytes(value), createRevision, modRevision, 0, version, lease);
 
 interface Page {
   readonly versions: Version[];
@@ -41,7 +43,7 @@ async function* pagesAt(
     const versions = events.flatMap(({ change }) => (change ? versionFromWire(change) : []));
     return {
       versions: versions.map((version, index) =>
-        value ? hashed(version) : { ...version, valueBytes: valueBytes[index] },
+        value ? portableVersion(version) : { ...version, valueBytes: valueBytes[index] },
       ),
       next: keys[0] ?? place.end,
     };
@@ -93,6 +95,35 @@ class KeptRevision {
       (span) => queries.ask(span.group, { $case: 'span', value: { ...probe, span } }, signal),
       signal,
     );
+  }
+}
+
+/** See `ChangeFollower.hashAt`. The replica must have passed a read barrier. */
+export async function hashAllGroups(
+  queries: GroupQueries,
+  revision: number,
+  signal: CancelSignal,
+): ReturnType<ChangeFollower['hashAt']> {
+  const { local } = queries;
+  if (revision > local.revision && !(await queries.isReached(revision, signal))) return 'in-future';
+  const kept = new KeptRevision(queries, revision);
+  const slices = new TimeSlices(local.clock);
+  const sum = new HashSum();
+  try {
+    await kept.renewIfDue(signal);
+    for await (const versions of pagesAt(queries, revision, true, signal)) {
+      for (const version of versions) sum.add(version);
+      await kept.renewIfDue(signal);
+      // The pages of this group arrive without a turn of the event loop.
+      await slices.pause();
+    }
+    return sum;
+  } catch (error) {
+    const refusal = toEtcdError(error);
+    if (refusal instanceof CallError && refusal.reason === 'REVISION_COMPACTED') return 'compacted';
+    throw refusal;
+  } finally {
+    kept.release();
   }
 }
 

@@ -1,18 +1,19 @@
 import type { FollowChanges } from '../../replica/change-follower.js';
-import type { Clock } from '../../runtime/clock.js';
 import { everyKey } from '../../state/mvcc/key-range.js';
 import { lengthenHistory } from '../call/availability.js';
 import { internalCall } from '../call/call.js';
 import type { TaskRunner } from '../call/task.js';
 import { ChangesCompacted } from '../etcd/large-revision.js';
 import { batchLimitBytes, type Watcher } from '../etcd/watch-feed.js';
+import { hashAllGroups } from './backup.js';
+import type { GroupQueries } from './queries.js';
 import type { RoutedFeed } from './routed-feed.js';
 
 const retryMs = 1000;
 
 /** Lets the replica itself watch all keys, as a client would. */
 export const followChanges =
-  (tasks: TaskRunner, feed: RoutedFeed, clock: Clock): FollowChanges =>
+  (tasks: TaskRunner, feed: RoutedFeed, queries: GroupQueries): FollowChanges =>
   async (after, receiver, signal) => {
     const barrier = (): Promise<{ readonly revision: number }> =>
       tasks.replica.frontend.read(false, { signal });
@@ -34,7 +35,7 @@ export const followChanges =
         }
         // The keys have moved, or their group is unavailable. The feed looks for the revision again.
         watcher.next = largeRevision;
-        await clock.sleep(retryMs, signal);
+        await queries.local.clock.sleep(retryMs, signal);
       }
       if (!isClosed && !signal.aborted) feed.add(watcher);
     };
@@ -58,6 +59,7 @@ export const followChanges =
     return {
       afterRevision,
       resume: () => feed.add(watcher),
+      hashAt: (at) => hashAllGroups(queries, at, signal),
       close(): void {
         isClosed = true;
         feed.delete(watcher);

@@ -14,6 +14,7 @@ import type { BackupHost } from '../host.js';
 import { failureFields } from '../space.js';
 import type { BackupWatch } from '../watch.js';
 import { Appender } from './appender.js';
+import { continuityOf, type Continuity } from './continuity.js';
 import { Journal, type JournalSource } from './journal.js';
 import { suffixes, type FileNames, type Stamp } from './names.js';
 import { PendingFrame } from './pending.js';
@@ -30,6 +31,12 @@ const frameLimitBytes = 4 * 2 ** 20;
 const waitingLimitBytes = 4 * frameLimitBytes;
 /** A frame has whole revisions. After a larger one, a new chain begins. */
 const revisionLimitBytes = 64 * 2 ** 20;
+
+const gapCauses = {
+  compacted: 'revisions were compacted before they were archived, or one was too large',
+  different: 'the archive differs from the cluster, whose data must be an older copy',
+  baseless: 'the archive has no intact backup, so it cannot be compared with the cluster',
+};
 
 export interface ArchiverOptions {
   readonly host: BackupHost;
@@ -148,7 +155,7 @@ export class Archiver {
     const { replica, logger, host, names, health } = this.options;
     await this.#nameHistory(signal);
     const last = await this.#lastSegment();
-    const continued = hasGap ? undefined : last;
+    const continued = this.#isRolledBack || hasGap ? undefined : last;
     const gap = new AbortController();
     let run: Run | undefined = undefined;
     /** Returns undefined if no changes can be taken now. */
@@ -172,17 +179,6 @@ export class Archiver {
     );
     if (follower === undefined) return false;
     const { afterRevision } = follower;
-    // The replica has caught up by now. With shards, the archived revision can be that of another group.
-    if (!replica.group.hasLanes && afterRevision > replica.view().revision) {
-      follower.close();
-      this.#isRolledBack = true;
-      logger.warn(
-        'archive-gap',
-        'the archive is ahead of the cluster, whose data must be an older copy; beginning a new chain',
-        { afterRevision },
-      );
-      return true;
-    }
     this.#journal.beginReading();
     const current = (run = new Run(afterRevision, replica, host, this.#journal));
     const appender = new Appender({
@@ -195,31 +191,54 @@ export class Archiver {
       incarnation: replica.registry.incarnation,
       historyId: replica.history.id,
       parentHistoryId: replica.history.parentId,
-      followsRollback: this.#isRolledBack || undefined,
-      onWritten: (file) => health.onWritten(file),
+      followsRollback: this.#isRolledBack || continued?.opening?.followsRollback,
+      onWritten: (file) => {
+        this.#isRolledBack = false;
+        health.onWritten(file);
+      },
     });
-    this.#isRolledBack = false;
     const isOver = (): boolean => gap.signal.aborted || current.hasJoined || signal.aborted;
+    // Frames are collected during the comparison, so that their revisions get times.
+    const confirming = this.#keepConfirming(current, follower, isOver, signal);
+    const continuity = continued ? await this.#compare(continued, follower, signal) : 'equal';
+    if (continuity !== 'equal') gap.abort();
     if (!gap.signal.aborted) this.#writing = { appender, run };
     try {
-      await Promise.all([
-        this.#keepConfirming(current, follower, isOver, signal),
-        this.#keepWriting(current, follower, appender, isOver, signal),
-      ]);
+      if (continuity === 'equal') await this.#keepWriting(current, follower, appender, isOver, signal);
+      await confirming;
     } finally {
       follower.close();
       this.#writing = undefined;
       await this.#exclusively(() => appender.close());
     }
-    if (gap.signal.aborted)
-      logger.warn(
-        'archive-gap',
-        'revisions were compacted before they were archived, or one was too large; beginning a new chain',
-        {
-          afterRevision: current.pending.through,
-        },
-      );
-    return gap.signal.aborted;
+    if (continuity === undefined || !gap.signal.aborted) return false;
+    const cause = continuity === 'equal' ? 'compacted' : continuity;
+    this.#isRolledBack ||= cause === 'different';
+    logger.warn('archive-gap', `${gapCauses[cause]}; beginning a new chain`, {
+      cause,
+      afterRevision: continuity === 'equal' ? current.pending.through : afterRevision,
+    });
+    return true;
+  }
+
+  /** Waits for groups that are down, and for room in the directory. Returns undefined if the replica stops, or joins another cluster. */
+  async #compare(
+    last: Segment,
+    follower: ChangeFollower,
+    signal: AbortSignal,
+  ): Promise<Continuity | undefined> {
+    const { clock } = this.options.host;
+    while (!signal.aborted && this.options.replica.group.number === rootGroup) {
+      const startMs = clock.now();
+      try {
+        return await continuityOf(last, { ...this.options, follower, signal });
+      } catch (error) {
+        this.#warn(error, signal);
+      }
+      // An attempt can read the whole store, so the pause grows with it.
+      await clock.sleep(retryMs + clock.now() - startMs, signal);
+    }
+    return undefined;
   }
 
   /** The first session gives a history its id. @throws CallError */

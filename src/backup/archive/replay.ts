@@ -17,7 +17,8 @@ export interface Uncertainty {
   readonly hasLeaseGap: boolean;
 }
 
-async function* continued(
+/** Yields the changes of a backup, and then the archived ones. */
+export async function* continued(
   saved: AsyncIterable<ImportedChange>,
   range: ReplayRange,
 ): AsyncGenerator<ImportedChange> {

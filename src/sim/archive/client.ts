@@ -25,7 +25,7 @@ export class ArchiveClient {
   readonly #random: Random;
   readonly #ends: readonly ClientEnds[];
   readonly #leases: bigint[] = [];
-  #count = 0;
+  #count: number;
   /** Each one makes the client turn to the next replica. */
   #failures = 1;
 
@@ -34,9 +34,15 @@ export class ArchiveClient {
     private readonly process: SimulatedProcess,
     private readonly groups: readonly VotingCluster[],
     private readonly latestRevision: () => number,
+    beforeRollback?: ArchiveClient,
   ) {
+    this.#count = beforeRollback === undefined ? 0 : beforeRollback.#count;
     this.#random = simulation.randomFor(process.name);
     this.#ends = itemAt(groups, 0).clientEnds(process.name, process, 0);
+  }
+
+  get isSetUp(): boolean {
+    return this.#count > 0;
   }
 
   /**
@@ -44,7 +50,7 @@ export class ArchiveClient {
    * @param isUnobserved whether an archiver is absent. Changes are hardest to restore then, so the pauses are short
    */
   async run(pauseMs: number, isUnobserved: () => boolean): Promise<void> {
-    await this.#setUp();
+    if (!this.isSetUp) await this.#setUp();
     while (this.process.state !== 'ended') {
       await this.#act();
       const limitMs = isUnobserved() ? pauseMs : 16 * pauseMs;

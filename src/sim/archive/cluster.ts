@@ -24,6 +24,7 @@ export class ArchivedCluster {
   readonly #groups: readonly VotingCluster[];
   #savers: readonly Saver[] = [];
   #client: SimulatedProcess | undefined;
+  #workload: ArchiveClient | undefined;
   #isWiping = false;
 
   constructor(
@@ -41,17 +42,24 @@ export class ArchivedCluster {
     return itemAt(this.models, this.models.length - 1);
   }
 
-  beginHistory(): void {
+  beginHistory(model = new HistoryModel(() => this.simulation.time.nowMs), machines = this.machines): void {
     const { simulation, plan } = this;
-    const model = new HistoryModel(() => simulation.time.nowMs);
+    const { nowMs } = simulation.time;
     this.models.push(model);
     this.#savers = this.archiving.map(({ host }) => ({ host, model }));
-    this.savers.absences.push({ fromMs: model.beginMs, toMs: model.beginMs });
+    this.savers.absences.push({ fromMs: nowMs, toMs: nowMs });
     for (const { periods } of this.#groups)
       periods.at(-1)?.storeChanges?.applied.add(({ change }) => model.onChange(change));
-    for (const machine of this.machines) this.boot(machine);
+    for (const machine of machines) this.boot(machine);
     this.#client = simulation.newProcess(`client-${this.models.length}`);
-    const client = new ArchiveClient(simulation, this.#client, this.#groups, () => model.latestRevision);
+    const client = new ArchiveClient(
+      simulation,
+      this.#client,
+      this.#groups,
+      () => model.latestRevision,
+      model.original && this.#workload,
+    );
+    this.#workload = client;
     const isUnobserved = (): boolean => this.archiving.some(({ process }) => process?.state !== 'running');
     const { operations } = itemAt(plan.clients, 0);
     this.#client.after(0, () => void client.run(plan.safetyPhaseMs / operations, isUnobserved));
@@ -70,13 +78,34 @@ export class ArchivedCluster {
   /** All data directories are lost, and the replicas start again with the same flags. */
   wipe(): void {
     if (this.#isWiping) return;
+    for (const group of this.#groups) group.wipe();
+    this.#afterPause(() => this.beginHistory());
+  }
+
+  /** Copies all disks now, and soon returns to the copies. The first archiver starts last, so that the cluster can overtake its files. */
+  rollBackWithin(durationMs: number): void {
+    if (this.#isWiping || this.#workload?.isSetUp !== true) return;
+    const { time } = this.simulation;
+    const { model } = this;
+    const copy = new HistoryModel(() => time.nowMs, model);
+    const installers = this.#groups.map((group) => group.copyDisks());
+    time.schedule(time.nowMs + durationMs / 2, () => {
+      if (this.#isWiping || this.model !== model) return;
+      for (const install of installers) install();
+      model.isAbandoned = true;
+      this.savers.ledger.forget(({ saver }) => saver.model === model);
+      this.#afterPause(() => this.beginHistory(copy, this.machines.slice(1)));
+    });
+    time.schedule(time.nowMs + durationMs + wipeMs, () => this.boot(itemAt(this.machines, 0)));
+  }
+
+  #afterPause(begin: () => void): void {
     const { time } = this.simulation;
     this.#isWiping = true;
     this.stopClient();
-    for (const group of this.#groups) group.wipe();
     time.schedule(time.nowMs + wipeMs, () => {
       this.#isWiping = false;
-      this.beginHistory();
+      begin();
     });
   }
 

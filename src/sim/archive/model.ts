@@ -48,6 +48,8 @@ export class HistoryModel {
   latestRevision = 1;
   compactRevision = 0;
   readonly beginMs: number;
+  /** The cluster has returned to a copy, which has the same id. */
+  isAbandoned = false;
   /** In the order of time. With shards, that is the order of the revisions only for each key. */
   readonly writes: Write[] = [];
   /** Of each lease that has ever existed. The client uses an id only once. */
@@ -55,9 +57,21 @@ export class HistoryModel {
   readonly #settings: Setting[];
   #slot = -1;
 
-  constructor(private readonly nowMs: () => number) {
-    this.beginMs = nowMs();
+  /** @param original is continued from its present state */
+  constructor(
+    private readonly nowMs: () => number,
+    readonly original?: HistoryModel,
+  ) {
+    this.beginMs = original?.beginMs ?? nowMs();
     this.#settings = [{ fromMs: this.beginMs, auth: initialAuth, ttls: new Map() }];
+    if (original === undefined) return;
+    this.id = original.id;
+    this.latestRevision = original.latestRevision;
+    this.compactRevision = original.compactRevision;
+    this.writes = [...original.writes];
+    this.ttls = new Map(original.ttls);
+    this.#settings = [...original.#settings];
+    this.#slot = original.#slot;
   }
 
   /** Must be called once for each change in any group. */

@@ -15,6 +15,7 @@ const outages: readonly ArchiveEvent[] = [
   'pause',
   'isolation',
   'full directory',
+  'rollback of the cluster',
   'step of the wall clock',
 ];
 
@@ -59,6 +60,9 @@ export class ArchiveNemesis {
         return this.#isolate(machine);
       case 'wipe of the cluster':
         cluster.wipe();
+        return undefined;
+      case 'rollback of the cluster':
+        cluster.rollBackWithin(durationMs);
         return undefined;
       case 'step of the wall clock':
         return this.#stepClock(random);

@@ -3,7 +3,8 @@ import type { Clock } from '../../runtime/clock.js';
 import { errorMessage } from '../../runtime/errors.js';
 import type { Random } from '../../runtime/random.js';
 import { Archive, type Moment, type Target } from '../../backup/archive/archive.js';
-import { SeveralHistories } from '../../backup/archive/histories.js';
+import { SeveralHistories, type Stretch } from '../../backup/archive/histories.js';
+import { LatestStates } from '../../backup/archive/latest.js';
 import { loadSnapshot } from '../../backup/restore/load.js';
 import type { SavedFile } from '../../backup/restore/reader.js';
 import { everyKey } from '../../state/mvcc/key-range.js';
@@ -36,11 +37,6 @@ async function restored(file: SavedFile, clock: Clock): Promise<Restored> {
   };
 }
 
-async function findIn(archive: Archive, { id }: HistoryModel, target: Target): Promise<Moment | undefined> {
-  const history = archive.histories.find(({ names }) => names.has(id));
-  return history && (await archive.of(history).find(target));
-}
-
 /** Restores moments with the production reader while the simulated time stands still. */
 export class RestoreChecker {
   readonly #random: Random;
@@ -65,7 +61,11 @@ export class RestoreChecker {
     const archive = await this.#open();
     const backup = archive.backups.find(({ timeMs }) => timeMs === restorable.timeMs);
     if (backup && (await archive.verified(backup.path))?.revision === restorable.revision) return true;
-    const moment = await findIn(archive, saver.model, { timeMs: restorable.timeMs });
+    const target = { timeMs: restorable.timeMs };
+    // Until a copy has archived anything, its latest moment is one from before the rollback.
+    for (const history of saver.model.original ? archive.histories : [])
+      if (((await archive.of(history).find(target))?.revision ?? 0) >= restorable.revision) return true;
+    const moment = await this.#findIn(archive, saver.model, target);
     return moment !== undefined && moment.revision >= restorable.revision;
   }
 
@@ -76,6 +76,7 @@ export class RestoreChecker {
       for (const model of this.models) await this.#checkRandomRevisions(archive, model);
       await this.#checkTimeOfLastRound(archive);
       await this.#checkAmbiguity(archive);
+      await this.#checkLatestBackup();
       // A chain is without a base until its first backup is saved.
       const problem = archive.problems.find((text) => !text.includes('the backup for'));
       if (problem !== undefined && this.savers.lastLossMs === undefined)
@@ -87,6 +88,37 @@ export class RestoreChecker {
 
   #open(): Promise<Archive> {
     return Archive.open(backupDirectory, this.savers.files.reader);
+  }
+
+  /** After a rollback, only what the copies have archived is of the model. It must be exact, whichever backup it continues. */
+  async #findIn(archive: Archive, model: HistoryModel, target: Target): Promise<Moment | undefined> {
+    const history = archive.histories.find(({ names }) => names.has(model.id));
+    if (history === undefined || model.isAbandoned) return undefined;
+    const isOfCopy = (stretch: Stretch): boolean => {
+      const first = stretch.find(({ path }) => this.savers.saverOf(path)?.model === model);
+      if (first?.opening === undefined) return false;
+      return 'timeMs' in target || target.revision >= first.opening.afterRevision;
+    };
+    const stretches = model.original ? history.stretches.filter(isOfCopy) : history.stretches;
+    return archive.of({ ...history, stretches }).find(target);
+  }
+
+  /** Without the archive, `backup verify` must still choose the newest backup of any replica. */
+  async #checkLatestBackup(): Promise<void> {
+    const { files, ledger } = this.savers;
+    const readdir = async (path: string): Promise<string[]> =>
+      (await files.reader.readdir(path)).filter((name) => name.endsWith('.db'));
+    const states = await LatestStates.in(await Archive.open(backupDirectory, { ...files.reader, readdir }));
+    const model = itemAt(this.models, this.models.length - 1);
+    const history = states.histories.find(({ names }) => names.has(model.id));
+    const latest = history && (await states.find(history));
+    const found = Math.max(1, latest?.file.revision ?? 0);
+    const newer = ledger.entries.find(({ saver, revision }) => saver.model === model && revision > found);
+    if (newer !== undefined)
+      this.simulation.reportViolation(
+        'the latest backup is verified',
+        `${newer.path} is after revision ${found}`,
+      );
   }
 
   async #checkBackups(archive: Archive): Promise<void> {
@@ -108,11 +140,13 @@ export class RestoreChecker {
     const drawn = [all, ...Array.from({ length: count }, () => covered)].flatMap((revisions) =>
       revisions.length === 0 ? [] : itemAt(revisions, this.#random.below(revisions.length)),
     );
+    // The ledger does not cover a chain that was continued across a rollback.
+    if (model.original !== undefined) drawn.push(...all.filter((_, index) => index % 8 === 0).slice(-4));
     for (const revision of new Set(drawn)) await this.#checkRevision(archive, model, revision);
   }
 
   async #checkRevision(archive: Archive, model: HistoryModel, revision: number): Promise<void> {
-    const moment = await findIn(archive, model, { revision });
+    const moment = await this.#findIn(archive, model, { revision });
     if (moment === undefined) {
       this.simulation.counters.add('archive: restores refused');
       if (this.savers.ledger.covers(model, revision))
@@ -139,7 +173,7 @@ export class RestoreChecker {
     const round = this.#lastRound;
     const model = itemAt(this.models, this.models.length - 1);
     this.#lastRound = { model, atMs: this.simulation.time.nowMs, timeMs: this.savers.wallClockMs() };
-    const moment = round && (await findIn(archive, round.model, { timeMs: round.timeMs }));
+    const moment = round && (await this.#findIn(archive, round.model, { timeMs: round.timeMs }));
     if (round === undefined || moment === undefined) return;
     const target = `${round.atMs.toFixed(0)} ms`;
     // The wall clock has whole milliseconds.

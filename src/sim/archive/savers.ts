@@ -12,6 +12,10 @@ const wallClockOriginMs = 1_798_761_600_000;
 /** A file can be lost after the replica has counted it, and a pause can delay the deletion. */
 const pruningLimitMs = 7000;
 
+/** A copy of a data directory owns the files of its original. */
+const owns = ({ host, model }: Saver, writer: Saver | undefined): boolean =>
+  writer?.host === host && (writer.model === model || writer.model === model.original);
+
 export interface RunningSaver {
   readonly saver: Saver;
   readonly backups: Backups;
@@ -100,8 +104,8 @@ export class Savers {
     const report = (message: string): void =>
       this.simulation.reportViolation('pruning keeps what is needed', `${saver.host} ${message}: ${path}`);
     if (!path.endsWith('.db') || (path !== removed && !this.files.paths.includes(path))) return;
-    if (this.saverOf(path) !== saver) report('deletes a backup of another replica or history');
-    const own = this.files.paths.filter((other) => other.endsWith('.db') && this.saverOf(other) === saver);
+    if (!owns(saver, this.saverOf(path))) report('deletes a backup of another replica or history');
+    const own = this.files.paths.filter((other) => other.endsWith('.db') && owns(saver, this.saverOf(other)));
     const later = own.length - 1 - own.indexOf(path);
     const wasFull = this.simulation.counters.of('archive: full directory') > 0;
     const needed = Math.max(1, this.options.keep - Number(wasFull));
@@ -119,7 +123,8 @@ export class Savers {
         `${simulation.time.nowMs.toFixed(3)} ${saver.host} logs ${event} ${JSON.stringify(fields)}`,
       );
       if (event === 'backup-saved') this.#onSaved(saver, String(fields['path']), Number(fields['revision']));
-      if (event === 'archive-gap') this.#onGap(saver, Number(fields['afterRevision']));
+      if (event === 'archive-gap')
+        this.#onGap(saver, Number(fields['afterRevision']), String(fields['cause']));
       if (event === 'backup-lost' && this.lastLossMs === undefined)
         simulation.reportViolation(
           'a reported loss is true',
@@ -136,13 +141,21 @@ export class Savers {
     if (paths.includes(path)) this.ledger.onSaved(saver, path, revision, isGrowing);
   }
 
-  #onGap(saver: Saver, afterRevision: number): void {
+  #onGap(saver: Saver, afterRevision: number, cause: string): void {
     const { nowMs } = this.simulation.time;
-    if (afterRevision >= saver.model.compactRevision)
+    const isPossible: Record<string, boolean> = {
+      compacted: afterRevision < saver.model.compactRevision,
+      different: saver.model.original !== undefined,
+      baseless: !this.ledger.entries.some(
+        (entry) => entry.saver === saver && entry.isGrowing && entry.through > 0,
+      ),
+    };
+    if (isPossible[cause] !== true)
       this.simulation.reportViolation(
         'a reported gap is true',
-        `nothing after revision ${afterRevision} is compacted`,
+        `the archive through revision ${afterRevision} is not ${cause}`,
       );
+    if (cause === 'different') this.simulation.counters.add('archive: rollbacks detected');
     this.#endChain(saver);
     this.absences.push({ fromMs: nowMs, toMs: nowMs });
   }

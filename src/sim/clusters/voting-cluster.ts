@@ -206,6 +206,17 @@ export class VotingCluster implements SimulatedCluster, Operator {
     this.#period = this.#beginPeriod({ initial: [] }, this.#period.clusterId);
   }
 
+  /** Copies all disks. The returned function ends all replicas, and installs the copies. */
+  copyDisks(): () => void {
+    const disks = this.machines.map(({ disk }) => disk.clone());
+    const { revision } = this.#period.storeChanges;
+    return () => {
+      for (const [index, machine] of this.machines.entries()) machine.reinstall(disks[index]);
+      this.#period = this.#beginPeriod({ initial: [], isCopy: true }, this.#period.clusterId);
+      this.#period.storeChanges.skipThrough(revision);
+    };
+  }
+
   /** The replica that runs on a machine; undefined while it starts or is down. */
   replicaOn(machine: Machine): Replica | undefined {
     return replicaOf(this.#hostOf(machine))?.replica;
@@ -297,7 +308,7 @@ export class VotingCluster implements SimulatedCluster, Operator {
   }
 
   #beginPeriod(
-    start: Pick<VotingPeriodOptions, 'initial' | 'revisionBump' | 'firstSlot'>,
+    start: Pick<VotingPeriodOptions, 'initial' | 'revisionBump' | 'firstSlot' | 'isCopy'>,
     clusterId = this.#nextClusterId,
   ): VotingPeriod {
     const period = new VotingPeriod(this.#simulation, {

@@ -21,6 +21,8 @@ export interface VotingPeriodOptions extends Pick<Period, 'initial' | 'revisionB
   readonly changeDistanceSlots: number;
   /** The id of the replica that runs on a host. */
   readonly replicaAt: (host: string) => ReplicaId | undefined;
+  /** The replicas start from copies of disks. The monitors have not seen the votes on those, so they cannot judge agreement. */
+  readonly isCopy?: boolean;
   readonly impostor?: Impostor | undefined;
 }
 
@@ -45,7 +47,9 @@ export class VotingPeriod implements Period {
     this.initial = initial;
     this.revisionBump = options.revisionBump ?? 0;
     this.clusterId = clusterId;
-    const reportViolation = (check: string, message: string) => simulation.reportViolation(check, message);
+    const reportViolation = (check: string, message: string): void => {
+      if (options.isCopy !== true) simulation.reportViolation(check, message);
+    };
     const founders = members.map(({ id }) => id);
     this.voters = new Voters(founders, changeDistanceSlots, reportViolation);
     const monitorOptions = { voters: this.voters, reportViolation };

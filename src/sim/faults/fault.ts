@@ -43,6 +43,7 @@ export type ArchiveEvent =
   | 'pause'
   | 'isolation'
   | 'wipe of the cluster'
+  | 'rollback of the cluster'
   | 'step of the wall clock'
   | 'lost file'
   | 'emptied directory'

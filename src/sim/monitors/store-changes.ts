@@ -52,6 +52,17 @@ export class StoreChanges {
     return this.#leasedKeys;
   }
 
+  /** The last revision that was reported. */
+  get revision(): number {
+    return this.#revision;
+  }
+
+  /** For replicas that start from copies of disks, and replay what is known already. */
+  skipThrough(revision: number): void {
+    this.#first = revision;
+    this.#revision = revision;
+  }
+
   /** Must be called with each replica when it starts. */
   follow(replica: Pick<ServiceBackend, 'view' | 'stateChanged'>): void {
     // One slot can write more than the history holds.

@@ -140,6 +140,17 @@ export function versionOf(
   };
 }
 
+/** Hashes only what a client sees of a version, so the result is the same in any group or file. */
+export const portableVersion = ({
+  key,
+  value,
+  createRevision,
+  modRevision,
+  version,
+  lease,
+}: Pick<Version, 'key' | 'value' | 'createRevision' | 'modRevision' | 'version' | 'lease'>): Version =>
+  versionOf(key, hashBytes(key), hashBytes(value), createRevision, modRevision, 0, version, lease);
+
 export const tombstoneOf = (key: string, revision: number, index: number): Version =>
   versionOf(key, hashBytes(key), noBytes, 0, revision, index, 0, undefined);
 
