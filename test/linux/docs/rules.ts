@@ -6,6 +6,7 @@ const ready = /^ready: /m;
 const listening = /^replica \d+ pid /m;
 const all = [1, 2, 3];
 const backups = { '/var/backups/synod': 'backups' };
+const example = '--endpoints 127.0.0.1:7701';
 const inLab: Rule[] = [{ command: '', notRun: 'make deploy-test follows this page' }];
 const shortCheck = { replace: { '1m': '1s' }, prints: /^linearizable/m };
 const shortSim: Rule = { command: 'make sim', append: 'SEEDS=1 JOBS=1 ENGINE=paxos' };
@@ -41,8 +42,8 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
   'docs/quotas.md': [{ command: 'quota list', prints: /of 500000/ }],
   'docs/space-and-traffic.md': [{ command: './synod top', append: '--count 1', prints: /WRITES/ }],
   'docs/backup.md': [
-    { command: 'synod serve', replace: backups, ready: listening, after: 'serving 7101' },
-    { command: 'snapshot save', before: 'synod put color red' },
+    { command: 'synod serve', replace: backups, ready: listening, after: 'serving 7701' },
+    { command: 'snapshot save', before: `synod put color red ${example}` },
     { command: 'synod dev', ready, after: 'etcdctl --endpoints 127.0.0.1:7501 get color | grep -x red' },
     { command: /namespaces?.shop/, notRun: 'test/apps/kubernetes/undo-namespace runs these commands' },
     {
@@ -51,13 +52,18 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
       replace: backups,
       prints: /equals the cluster/,
     },
-    { command: 'synod history', before: 'synod put config/a 0', replace: backups, prints: /create +1B/ },
+    {
+      command: 'synod history',
+      before: `synod put config/a 0 ${example}`,
+      replace: backups,
+      prints: /create +1B/,
+    },
     {
       command: 'synod undo',
       before: [
-        'synod put config/a 1',
-        `until t=$(date -d '1 second ago' '+%F %T'); synod undo config/ --to "$t" --archive backups | grep 'as at'; do sleep 0.3; done`,
-        'synod del config/a',
+        `synod put config/a 1 ${example}`,
+        `until t=$(date -d '1 second ago' '+%F %T'); synod undo config/ --to "$t" --archive backups ${example} | grep 'as at'; do sleep 0.3; done`,
+        `synod del config/a ${example}`,
       ].join('; '),
       replace: { ...backups, "'2026-12-30 14:04'": '"$t"' },
       prints: /^restore "config\/a"$/m,
