@@ -124,6 +124,22 @@ describe('synod quota', () => {
       }
     }));
 
+  it('has its headroom in every group, and in a backup', () =>
+    Groups.with({ groups: 2 }, async (groups) => {
+      const address = groups.endpoints(1)[0]!;
+      await groups.allow('t/');
+      await groups.join(2);
+      await groups.move('t/a/', 2);
+      await synod(address, 'put t/a/1 x');
+      expect(await synod(address, 'quota set t/ --bytes 6 --headroom 2')).to.include('6B of 6B + 2B');
+      await synod(address, 'put t/a/1 xxx');
+      expect((await run(address, 'put t/a/1 xxxx')).stderr).to.include('8 are in use');
+      const path = join(groups.directory, 'backup');
+      await synod(address, `snapshot save ${path} --format etcd`);
+      await expectRestored(groups, '8B of 6B + 2B', path);
+      expect(await synod(address, 'quota set t/ --headroom none')).not.to.include('+');
+    }));
+
   it('names a held state version, and a group that has not taken the quotas', () =>
     Groups.with({ groups: 2 }, async (groups) => {
       const address = groups.endpoints(1)[0]!;

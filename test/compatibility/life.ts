@@ -84,6 +84,7 @@ export async function createCluster(cluster: MixedCluster, software: Software): 
       'key/',
       '--bytes',
       '1GiB',
+      ...(stateVersionOf(stateVersion).hasQuotaHeadroom ? ['--headroom', '1MiB'] : []),
       '--timeout',
       '2m',
       '--endpoints',

@@ -56,6 +56,13 @@ export const quotaMutants: readonly Mutant[] = [
     'growths.get(quota) ??',
     '',
   ),
+  tested(
+    'headroom-without-a-total',
+    'the headroom is a fixed total',
+    'quotas/headroom',
+    'usedBytes > baseBytes + headroomBytes',
+    'usedBytes > baseBytes',
+  ),
   withShards(
     'moved-keys-not-counted',
     'the keys that a move brings or erases count',

@@ -61,6 +61,35 @@ describe('the quota of a prefix', () => {
     expect(run(putting('a/1', 'xxxx'))).to.include('1 bytes');
   });
 
+  for (const [place, limitBytes] of [
+    ['at', 300],
+    ['far above', 10],
+  ] as const)
+    it(`lets existing keys grow within its headroom ${place} its limit, which deletions refill`, () => {
+      const resize = (key: string, bytes: number) => run(putting(key, 'x'.repeat(bytes - key.length)));
+      for (const key of ['a/1', 'a/2', 'a/3']) resize(key, 100);
+      limit({ limitBytes, headroomBytes: 24 });
+      expect(resize('a/4', 3), 'a new key').to.include('quota exceeded');
+      expect([resize('a/1', 112), resize('a/2', 112)]).to.deep.equal(['done', 'done']);
+      driven.reload();
+      expect(run(deleting(oneKey('a/3')), putting('a/4', 'x'.repeat(97)))).to.equal('done');
+      expect(resize('a/4', 101)).to.include('324 are in use');
+      run(deleting(oneKey('a/1')));
+      const roomBytes = Math.max(0, limitBytes - 212) + 24;
+      expect(resize('a/4', 100 + roomBytes)).to.equal('done');
+      expect(resize('a/4', 101 + roomBytes)).to.include('quota exceeded');
+    });
+
+  it('gives one write only a little of its headroom', () => {
+    run(putting('a/1', ''));
+    limit({ headroomBytes: 2 ** 20 });
+    change('a/', { limitBytes: 3 });
+    expect(run(putting('a/1', 'x'.repeat(4097)))).to.include('quota exceeded');
+    expect(run(putting('a/1', 'x'.repeat(4096)))).to.equal('done');
+    change('a/', { headroomBytes: 0 });
+    expect(run(putting('a/1', 'x'.repeat(4097)))).to.include('quota exceeded');
+  });
+
   it('checks the values that the writes of KVService store', () => {
     limit({ limitBytes: 8 });
     let sequence = 1;
@@ -160,7 +189,9 @@ describe('the quota of a prefix', () => {
     expect(change('a/')).to.equal('not-available');
 
     const copy = (version: number, revision: number) => {
-      const entries = [{ prefix: 'a/', limitKeys: revision, limitBytes: 0, rateBytesPerSecond: 0 }];
+      const entries = [
+        { prefix: 'a/', limitKeys: revision, limitBytes: 0, rateBytesPerSecond: 0, headroomBytes: 7 },
+      ];
       const quotas = { revision, storeRevision: 1, entries };
       const administration = Buffer.from(encodeAdministration({ ...initialAdministration, quotas }));
       const groups = [vacancy(1, 'one'), vacancy(2, 'two')];
@@ -184,5 +215,22 @@ describe('the quota of a prefix', () => {
     expect(copy(2, 8), 'a late copy').to.deep.equal([true, 3, 8]);
     expect(copy(3, 9)).to.deep.equal([true, 3, 9]);
     expect(copy(2, 8)).to.deep.equal([true, 3, 9]);
+
+    const headroom = () => driven.state.administration.quotas!.entries[0]!.headroomBytes;
+    expect(headroom(), 'as release 0.5.0 decodes the copy').to.equal(undefined);
+    driven.apply({ kind: 'raise-version', stateVersion: 16 });
+    copy(3, 9);
+    expect(headroom()).to.equal(7);
+  });
+
+  it('has no headroom before state version 16', () => {
+    driven.state = new KeyValueStateMachine({
+      sessionParameters: defaultSessionParameters,
+      initialStateVersion: 15,
+    });
+    driven.apply({ kind: 'open-session', idOffset: 0 });
+    limit({ limitBytes: 3, headroomBytes: 9 });
+    expect(run(putting('a/1', ''))).to.equal('done');
+    expect(run(putting('a/1', 'x'))).to.include('quota exceeded');
   });
 });

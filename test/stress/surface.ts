@@ -225,6 +225,7 @@ export const fieldKinds: Readonly<Record<string, Readonly<Record<string, Kind>>>
     limit_bytes: 'number',
     limit_keys: 'number',
     rate_bytes_per_second: 'number',
+    headroom_bytes: 'number',
   },
   'synod.quota.v1.RemoveRequest': { prefix: 'ruleKey' },
   'synod.inspect.v1.GetStatusRequest': { activity_from_second: 'number' },

@@ -3,6 +3,7 @@ import { QuotaServiceService as service, type ListResponse } from '../../../gen/
 import type { LocalGroup } from '../../replica/shards/local-group.js';
 import { CallError } from '../../rpc/call-error.js';
 import { toBinaryString } from '../../runtime/bytes.js';
+import { hasHeadroom } from '../../state/quotas/headroom.js';
 import { describePrefix, nestedQuota, type QuotaChange } from '../../state/quotas/table.js';
 import { StoreRefused } from '../../state/read-view.js';
 import { mapOf } from '../../state/shards/map-versions.js';
@@ -33,8 +34,10 @@ export function quotaMethods(
 
   async function apply(change: QuotaChange, call: Call): Promise<object> {
     // A replica of an earlier release would stop at the command.
-    if (!state.version.hasQuotas) await barrier(call, replica);
+    if (!state.version.hasQuotaHeadroom) await barrier(call, replica);
     if (!state.version.hasQuotas) throw notUpgraded('quotas cannot be changed');
+    if (change.headroomBytes && !state.version.hasQuotaHeadroom)
+      throw notUpgraded('a quota cannot have headroom');
     try {
       await tasks.run(changeTask({ kind: 'change-quota', change }, unchanged), call);
     } catch (error) {
@@ -57,6 +60,7 @@ export function quotaMethods(
           reports.add(report);
           // A group whose state version is held responds, but counts nothing.
           if (report === undefined && ownReport !== undefined) silentGroups.push(group);
+          else if (hasHeadroom(ownReport?.quotas) && !hasHeadroom(report?.quotas)) silentGroups.push(group);
         },
         () => silentGroups.push(group),
       );

@@ -4,13 +4,14 @@ import { realClock } from '../../nodejs/clock.js';
 import type { ClientFlags } from '../client.js';
 import { wrongUsage, type ExitCode } from '../errors.js';
 import { joinLines } from '../layout.js';
-import { keyText, pollMs } from '../shards/calls.js';
+import { keyText, pollMs, refused } from '../shards/calls.js';
 import { printResult, type Terminal } from '../terminal.js';
 import { call } from '../usage/call.js';
 import { quotaJson, quotaTable } from './output.js';
 
 interface SetFlags extends ClientFlags {
   readonly bytes?: number;
+  readonly headroom?: number;
   readonly keys?: number;
   readonly writeRate?: number;
 }
@@ -32,14 +33,27 @@ export async function listCommand(flags: ClientFlags, terminal: Terminal): Promi
 }
 
 export async function setCommand(text: string, flags: SetFlags, terminal: Terminal): Promise<ExitCode> {
-  const { bytes: limitBytes, keys: limitKeys, writeRate: rateBytesPerSecond } = flags;
-  if ((limitBytes ?? limitKeys ?? rateBytesPerSecond) === undefined)
+  const {
+    bytes: limitBytes,
+    keys: limitKeys,
+    writeRate: rateBytesPerSecond,
+    headroom: headroomBytes,
+  } = flags;
+  if ((limitBytes ?? limitKeys ?? rateBytesPerSecond ?? headroomBytes) === undefined)
     throw wrongUsage('a quota needs --bytes, --keys or --write-rate');
   const prefix = Buffer.from(text);
-  await call(service.set, { prefix, limitBytes, limitKeys, rateBytesPerSecond }, flags, terminal);
+  await call(
+    service.set,
+    { prefix, limitBytes, limitKeys, rateBytesPerSecond, headroomBytes },
+    flags,
+    terminal,
+  );
   for (let polls = 1; ; polls += 1) {
     const listed = await call(service.list, {}, flags, terminal);
     const quotas = listed.quotas.filter((quota) => quota.prefix.equals(prefix));
+    // An earlier release ignores the field without an error.
+    if (headroomBytes && quotas.some((quota) => quota.headroomBytes === undefined))
+      throw refused('the quota is set, but has no headroom; upgrade all replicas, and run the command again');
     const isCounting = quotas.some(({ uses }) => uses.some((use) => use.isCounting));
     if (!isCounting) return print({ ...listed, quotas }, flags, terminal);
     if (polls === pollsBeforeNote && !flags.json)

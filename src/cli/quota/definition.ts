@@ -20,6 +20,11 @@ export const quotaDefinition = (): CommandGroup => ({
       options: [
         ...clientOptions(),
         valueOption('--bytes <size>', 'limit of the current keys and values, or none', orNone(parseSize)),
+        valueOption(
+          '--headroom <size>',
+          'total by which small updates of existing keys may exceed --bytes, or none',
+          orNone(parseSize),
+        ),
         valueOption('--keys <count>', 'limit of the number of keys, or none', orNone(integer(1))),
         valueOption(
           '--write-rate <size>',

@@ -17,12 +17,13 @@ function usedText({ limitKeys, limitBytes }: QuotaStatus, { keys, bytes, isCount
 }
 
 function rowsOf(quota: QuotaStatus): string[][] {
-  const { prefix, uses, rateBytesPerSecond } = quota;
+  const { prefix, uses, rateBytesPerSecond, headroomBytes } = quota;
+  const headroom = headroomBytes && quota.limitBytes > 0 ? ` + ${formatSize(headroomBytes)}` : '';
   const namesGroups = uses.some(({ group }) => group !== rootGroup);
   return (uses.length === 0 ? [noUse] : uses).map((use) => [
     usedText(quota, use),
     ofLimit(use.keys, quota.limitKeys, String),
-    ofLimit(use.bytes, quota.limitBytes, formatSize),
+    ofLimit(use.bytes, quota.limitBytes, formatSize) + headroom,
     rateBytesPerSecond === 0 ? '-' : `${formatSize(rateBytesPerSecond)}/s`,
     namesGroups ? `${keyText(prefix)} in group ${use.group}` : keyText(prefix),
   ]);

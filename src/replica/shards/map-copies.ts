@@ -2,6 +2,7 @@ import type { Group, ShardMap } from '../../../gen/synod/shard/v1/state.js';
 import { bufferOf } from '../../runtime/bytes.js';
 import { initialAdministration } from '../../state/administration.js';
 import { encodeAdministration } from '../../state/codec/administration-wire.js';
+import { hasHeadroom } from '../../state/quotas/headroom.js';
 import { copyStamp } from '../../state/shards/commands.js';
 import { emptyMap, rootGroup } from '../../state/shards/map.js';
 import { differenceOf } from '../../state/shards/map-differences.js';
@@ -12,7 +13,7 @@ interface Confirmed {
   readonly stamp: number;
   readonly map: ShardMap;
   readonly atMs: number;
-  /** The group is not upgraded, and has ignored the quotas. */
+  /** The group is not upgraded, and has ignored the quotas or their headroom. */
   readonly lacksQuotas: boolean;
 }
 
@@ -98,7 +99,8 @@ export class MapCopies {
     const value = { ...whole, map: differenceOf(basis, map), basis: basis.version };
     let result = await this.applyIn(group, { kind: { $case: 'copy', value } });
     if (result.hasMore) result = await this.applyIn(group, { kind: { $case: 'copy', value: whole } });
-    const lacksQuotas = quotas !== undefined && result.hasQuotas !== true;
+    const isTaken = hasHeadroom(quotas?.entries) ? result.hasQuotaHeadroom : result.hasQuotas;
+    const lacksQuotas = quotas !== undefined && isTaken !== true;
     if (this.#isDue(clusterId, stamp))
       this.#confirmed.set(clusterId, { stamp, map, atMs: clock.now(), lacksQuotas });
   }

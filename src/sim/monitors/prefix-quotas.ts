@@ -19,9 +19,10 @@ export function miscount(store: VersionedStore, use: PrefixUse): string | undefi
   return `${use.prefix} has ${keys} keys and ${bytes} bytes, but ${use.keys} and ${use.bytes} are counted`;
 }
 
-const hasOutgrown = (quota: Quota, before: PrefixUse, after: PrefixUse): boolean =>
-  after.keys > Math.max(quota.limitKeys || Infinity, before.keys) ||
-  after.bytes > Math.max(quota.limitBytes || Infinity, before.bytes);
+/** @param lowest has the fewest keys and bytes since the quota was set */
+const hasOutgrown = (quota: Quota, lowest: PrefixUse, after: PrefixUse): boolean =>
+  after.keys > Math.max(quota.limitKeys || Infinity, lowest.keys) ||
+  after.bytes > Math.max(quota.limitBytes || Infinity, lowest.bytes) + (quota.headroomBytes ?? 0);
 
 /** Checks the quotas of prefixes at one replica, after each slot and each snapshot (R26). */
 export function monitorPrefixQuotas(
@@ -29,7 +30,7 @@ export function monitorPrefixQuotas(
   simulation: Pick<Simulation, 'reportViolation'>,
 ): void {
   /** A quota that changes, or comes from a snapshot, is another object. */
-  const lastUses = new WeakMap<Quota, PrefixUse>();
+  const lowestUses = new WeakMap<Quota, PrefixUse>();
   state.changed.add(() => {
     const { versions, prefixUses, administration } = state;
     if (versions === undefined) return;
@@ -40,11 +41,16 @@ export function monitorPrefixQuotas(
         simulation.reportViolation('the counters of quotas equal a recount', problem);
       // A move may exceed a quota.
       if (use === undefined || use.cursor !== undefined || administration.sharding !== undefined) continue;
-      if (hasOutgrown(quota, lastUses.get(quota) ?? use, use)) {
+      const lowest = lowestUses.get(quota) ?? use;
+      if (hasOutgrown(quota, lowest, use)) {
         const message = `${quota.prefix} has grown to ${use.keys} keys and ${use.bytes} bytes`;
         simulation.reportViolation('a prefix stays within its quota', message);
       }
-      lastUses.set(quota, use);
+      lowestUses.set(quota, {
+        ...use,
+        keys: Math.min(lowest.keys, use.keys),
+        bytes: Math.min(lowest.bytes, use.bytes),
+      });
     }
   });
 }

@@ -65,14 +65,22 @@ export class QuotaClient {
       return this.#call(quotas.set, {
         prefix,
         limitKeys: 3 + random.below(keyCount / 2),
-        limitBytes: 100 + random.below(200),
+        limitBytes: 40 + random.below(260),
+        headroomBytes: this.#pick([0, 10, 40]),
       });
     if (draw < 6) return this.#call(quotas.set, { prefix: Buffer.from(this.#pick(otherPrefixes)) });
     if (draw < 8)
       return this.#call(quotas.remove, { prefix: Buffer.from(this.#pick([ownPrefix, ...otherPrefixes])) });
     if (draw < 10)
       return this.#call(keyValues.txn, transactionToWire({ then: [{ delete: { prefix: ownPrefix } }] }));
-    return this.#putSome(draw < 13);
+    return draw < 17 ? this.#putSome(draw < 13) : this.#growOne();
+  }
+
+  /** Ends with the first refusal, which comes only after the headroom. */
+  async #growOne(): Promise<void> {
+    const key = `${ownPrefix}${this.#random.below(keyCount)}`;
+    for (let bytes = 0; bytes < 160 && !this.#stopped.aborted; bytes += 20)
+      await this.#call(keyValues.txn, transactionToWire({ then: [{ put: key, value: 'x'.repeat(bytes) }] }));
   }
 
   async #putSome(hasLease: boolean): Promise<void> {

@@ -10,7 +10,9 @@ import type { Part } from './part.js';
 /** A late copy must not undo a newer change, so this is an operation of a write and no command of its own. */
 export function applyQuotaChange(state: State, change: QuotaChange, store: VersionedStore): WriteResult {
   if (!state.version.hasQuotas) return notAvailable;
-  const quotas = changeQuotas(state.administration.quotas, change, store.revision);
+  // A replica of an earlier release does not decode the field.
+  const known = state.version.hasQuotaHeadroom ? change : { ...change, headroomBytes: undefined };
+  const quotas = changeQuotas(state.administration.quotas, known, store.revision);
   if (typeof quotas === 'string') return { kind: 'stored', outcome: quotas };
   state.administration = { ...state.administration, quotas };
   followQuotas(state);

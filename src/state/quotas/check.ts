@@ -153,6 +153,7 @@ export class QuotaCheck implements WriteGuard {
   #rejectExcess(quota: Quota, growth: Growth): void {
     const excess = this.#excess(quota, growth);
     if (excess === undefined) return;
+    if (growth.keys <= 0 && this.meter.takeHeadroom(quota, growth.bytes)) return;
     this.meter.activityOf(quota.prefix).rejectedWrites += 1;
     const detail = `${messageStart}${describePrefix(quota.prefix)}: ${excess}`;
     this.refusal = { kind: 'refused', refusal: 'no-space', detail };

@@ -8,7 +8,8 @@ import type { SliceBudget, Sliced } from '../../runtime/time-slices.js';
 import type { SizeObserver, VersionedStore } from '../mvcc/store.js';
 import { live, liveBytesOf, type Version } from '../mvcc/version.js';
 import { endless, keyRangeOf, prefixSpan } from '../shards/spans.js';
-import { itemOfKey, type QuotaTable } from './table.js';
+import { headroomBaseOf, headroomStepBytes } from './headroom.js';
+import { itemOfKey, type Quota, type QuotaTable } from './table.js';
 
 export interface PrefixUse {
   readonly prefix: string;
@@ -16,6 +17,8 @@ export interface PrefixUse {
   readonly bytes: number;
   /** The keys from this one on are not counted yet. Undefined once the count is complete. */
   readonly cursor: string | undefined;
+  /** Where the headroom began at its last use, if that was above the limit. */
+  readonly headroomBaseBytes?: number | undefined;
 }
 
 /** What this process has applied since it learned of a quota. Not part of the replicated state. */
@@ -61,6 +64,17 @@ export class QuotaMeter implements SizeObserver {
 
   useOf(key: string): PrefixUse | undefined {
     return itemOfKey(this.#counters, key);
+  }
+
+  /** Returns whether existing keys may grow by this much beyond the limit, and if so records where the headroom begins. */
+  takeHeadroom(quota: Quota, growthBytes: number): boolean {
+    const counter = itemOfKey(this.#counters, quota.prefix);
+    if (counter === undefined || quota.headroomBytes === undefined || growthBytes > headroomStepBytes)
+      return false;
+    const baseBytes = headroomBaseOf(quota, counter.bytes, counter.headroomBaseBytes);
+    if (counter.bytes + growthBytes > baseBytes + quota.headroomBytes) return false;
+    counter.headroomBaseBytes = baseBytes > quota.limitBytes ? baseBytes : undefined;
+    return true;
   }
 
   /** Must be called whenever the table or the store may have been replaced. */

@@ -15,6 +15,8 @@ export interface Quota {
   readonly limitBytes: number;
   readonly limitKeys: number;
   readonly rateBytesPerSecond: number;
+  /** See headroom.ts. Undefined instead of 0, so that a quota without it is encoded as in state version 15. */
+  readonly headroomBytes?: number | undefined;
 }
 
 export interface QuotaTable {
@@ -33,6 +35,7 @@ export interface QuotaChange {
   readonly limitBytes?: number | undefined;
   readonly limitKeys?: number | undefined;
   readonly rateBytesPerSecond?: number | undefined;
+  readonly headroomBytes?: number | undefined;
 }
 
 export const describePrefix = (prefix: string): string => `prefix ${quotedKey(prefix)}`;
@@ -77,11 +80,13 @@ export function changeQuotas(
     return present === undefined ? 'quota-not-found' : { revision, storeRevision, entries: others };
   if (nestedQuota(table, prefix) !== undefined) return 'quota-nested';
   if (others.length >= quotaCountLimit) return 'quotas-full';
+  const headroomBytes = change.headroomBytes ?? present?.headroomBytes;
   const quota = {
     prefix,
     limitBytes: change.limitBytes ?? present?.limitBytes ?? 0,
     limitKeys: change.limitKeys ?? present?.limitKeys ?? 0,
     rateBytesPerSecond: change.rateBytesPerSecond ?? present?.rateBytesPerSecond ?? 0,
+    headroomBytes: headroomBytes === 0 ? undefined : headroomBytes,
   };
   const position = countBefore(others, (other) => other.prefix < prefix);
   return { revision, storeRevision, entries: others.toSpliced(position, 0, quota) };

@@ -14,6 +14,7 @@ import type { Administration } from '../administration.js';
 import { decodeAdministration } from '../codec/administration-wire.js';
 import { untilCompacted } from '../mvcc/history.js';
 import { initialCounters, type VersionedStore } from '../mvcc/store.js';
+import { hasHeadroom, withoutHeadroom } from '../quotas/headroom.js';
 import { revisionOfQuotas } from '../quotas/table.js';
 import { awaitsRoot, holdingOf, isLeaving, noKeys, unjoined } from './holdings.js';
 import { applyLeaseStep } from './leases.js';
@@ -85,11 +86,20 @@ function withCopy(before: Administration, store: VersionedStore, copy: Copy): Ad
 }
 
 /** The quotas have their own revision, because a group can have taken the rest of a copy before its state version had them. */
-function withCopiedQuotas(before: Administration, copy: Copy, result: ShardResult): Administration {
-  const { quotas } = decodeAdministration(copy.administration);
+function withCopiedQuotas(
+  before: Administration,
+  copy: Copy,
+  result: ShardResult,
+  knowsHeadroom: boolean,
+): Administration {
+  const copied = decodeAdministration(copy.administration).quotas;
+  const quotas = knowsHeadroom ? copied : withoutHeadroom(copied);
   if (quotas !== undefined) result.hasQuotas = true;
+  if (hasHeadroom(quotas?.entries)) result.hasQuotaHeadroom = true;
   const isFirstCopy = before.sharding?.group === 0;
-  const isNewer = revisionOfQuotas(quotas) > revisionOfQuotas(before.quotas);
+  const lead = revisionOfQuotas(quotas) - revisionOfQuotas(before.quotas);
+  const addsHeadroom = hasHeadroom(quotas?.entries) && !hasHeadroom(before.quotas?.entries);
+  const isNewer = lead > 0 || (lead === 0 && addsHeadroom);
   return isFirstCopy || isNewer ? { ...before, quotas } : before;
 }
 
@@ -149,7 +159,8 @@ function* applied(
     case 'copy': {
       const map = wholeMap(mapOf(before.sharding), kind.value);
       if (map === undefined) result.hasMore = true;
-      const next = context.version.hasQuotas ? withCopiedQuotas(before, kind.value, result) : before;
+      const { hasQuotas, hasQuotaHeadroom } = context.version;
+      const next = hasQuotas ? withCopiedQuotas(before, kind.value, result, hasQuotaHeadroom) : before;
       return map ? withCopy(next, store, { ...kind.value, map }) : before;
     }
     case 'step': {

@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import { flaggedCluster } from '../../processes/flagged-cluster.js';
+import { runProgram } from '../../support/etcd-members.js';
 import { stopProcesses, TestProcess } from '../../support/process.js';
 import { runClient } from '../../support/run-client.js';
 import { kube, kubeadm, startApiServer } from './control-plane.js';
@@ -72,6 +73,46 @@ describe('a flood of Events', function () {
       expect((await synod('quota list')).stdout).to.match(/(99|100)% .* 8MiB of 8MiB/);
     } finally {
       isOver = true;
+      await stopProcesses();
+      await cluster.close();
+    }
+  });
+});
+
+describe('pods at their quota', function () {
+  this.timeout(600_000);
+
+  it('can be deleted with headroom, which admits no new pod', async () => {
+    const cluster = await flaggedCluster([]);
+    const quota = async (line: string) => {
+      const words = ['quota', 'set', '/registry/pods/', ...line.split(' '), '--json'];
+      const { exitCode, stdout } = await runClient([...words, '--endpoints', cluster.addresses.join()]);
+      expect(exitCode, stdout).to.equal(0);
+      return (JSON.parse(stdout) as { quotas: [{ uses: [{ bytes: number }] }] }).quotas[0].uses[0];
+    };
+    try {
+      await Promise.all([cluster.start([1, 2, 3], []), kubeadm(cluster.path)]);
+      const api = await startApiServer(cluster.path, [
+        `--etcd-servers=${cluster.addresses.map((address) => `http://${address}`).join()}`,
+      ]);
+      const create = (name: string) => api.call('POST', `${namespace}/pods`, { metadata: { name }, spec });
+      const kubectl = (line: string) => runProgram(api.kubectl(line));
+      await api.call('POST', `${namespace}/serviceaccounts`, { metadata: { name: 'default' } });
+      for (let index = 0; index < 10; index += 1) await create(`web-${index}`);
+      const { bytes } = await quota('--bytes 1GiB');
+      await quota(`--bytes ${bytes}`);
+      expect(await kubectl('delete pod web-0').catch(String)).to.include('quota exceeded');
+
+      await quota('--headroom 16MiB');
+      expect(await create('new').catch(String)).to.include('quota exceeded');
+      expect(await kubectl('delete pod web-0')).to.include('deleted');
+      await create('new');
+
+      // The prefix is far above this limit, and each deletion must refill the headroom for the next.
+      await quota('--bytes 1 --headroom 20');
+      await kubectl('delete pods --all');
+      expect(await api.call('GET', `${namespace}/pods`)).to.include('"items":[]');
+    } finally {
       await stopProcesses();
       await cluster.close();
     }

@@ -71,6 +71,7 @@ const prefixQuotas: Feature = (load) =>
       prefix: bytesOf('limited/'),
       limitKeys: pick(random, [0, 1, 100]),
       limitBytes: pick(random, [0, 1, 2 ** 20]),
+      headroomBytes: pick(random, [0, 1, 2 ** 20]),
       rateBytesPerSecond: pick(random, [0, 2 ** 10, 2 ** 20]),
     });
     const writes = times(load.scaled(500), (index) => put(`limited/${index}`, 'x'.repeat(10_000)));

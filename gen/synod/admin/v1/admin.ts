@@ -137,6 +137,8 @@ export interface Quota {
   limitBytes: number;
   limitKeys: number;
   rateBytesPerSecond: number;
+  /** From state version 16 on, and absent instead of 0. */
+  headroomBytes?: number | undefined;
 }
 
 /** QuotaChange sets or removes a quota. An absent limit stays as it is. */
@@ -146,6 +148,8 @@ export interface QuotaChange {
   limitKeys?: number | undefined;
   rateBytesPerSecond?: number | undefined;
   isRemoval: boolean;
+  /** Ignored before state version 16. */
+  headroomBytes?: number | undefined;
 }
 
 /** PrefixUses contains the counters of the quotas. A prefix without an entry is counted anew. */
@@ -158,7 +162,11 @@ export interface PrefixUse {
   keys: number;
   bytes: number;
   /** The keys from this one on are not counted yet. Absent once the count is complete. */
-  cursor?: Buffer | undefined;
+  cursor?:
+    | Buffer
+    | undefined;
+  /** Where the headroom begins, if that is above the limit. From state version 16 on. */
+  headroomBaseBytes?: number | undefined;
 }
 
 /** ImportedPart describes the changes of an incomplete revision that an import has applied. */
@@ -958,7 +966,7 @@ export const QuotaTable: MessageFns<QuotaTable> = {
 };
 
 function createBaseQuota(): Quota {
-  return { prefix: Buffer.alloc(0), limitBytes: 0, limitKeys: 0, rateBytesPerSecond: 0 };
+  return { prefix: Buffer.alloc(0), limitBytes: 0, limitKeys: 0, rateBytesPerSecond: 0, headroomBytes: undefined };
 }
 
 export const Quota: MessageFns<Quota> = {
@@ -974,6 +982,9 @@ export const Quota: MessageFns<Quota> = {
     }
     if (message.rateBytesPerSecond !== 0) {
       writer.uint32(32).uint64(message.rateBytesPerSecond);
+    }
+    if (message.headroomBytes !== undefined) {
+      writer.uint32(40).uint64(message.headroomBytes);
     }
     return writer;
   },
@@ -1023,6 +1034,14 @@ export const Quota: MessageFns<Quota> = {
             message.rateBytesPerSecond = longToNumber(reader.uint64());
             continue;
           }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.headroomBytes = longToNumber(reader.uint64());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1043,6 +1062,7 @@ function createBaseQuotaChange(): QuotaChange {
     limitKeys: undefined,
     rateBytesPerSecond: undefined,
     isRemoval: false,
+    headroomBytes: undefined,
   };
 }
 
@@ -1062,6 +1082,9 @@ export const QuotaChange: MessageFns<QuotaChange> = {
     }
     if (message.isRemoval !== false) {
       writer.uint32(40).bool(message.isRemoval);
+    }
+    if (message.headroomBytes !== undefined) {
+      writer.uint32(48).uint64(message.headroomBytes);
     }
     return writer;
   },
@@ -1117,6 +1140,14 @@ export const QuotaChange: MessageFns<QuotaChange> = {
             }
 
             message.isRemoval = reader.bool();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.headroomBytes = longToNumber(reader.uint64());
             continue;
           }
         }
@@ -1179,7 +1210,7 @@ export const PrefixUses: MessageFns<PrefixUses> = {
 };
 
 function createBasePrefixUse(): PrefixUse {
-  return { prefix: Buffer.alloc(0), keys: 0, bytes: 0, cursor: undefined };
+  return { prefix: Buffer.alloc(0), keys: 0, bytes: 0, cursor: undefined, headroomBaseBytes: undefined };
 }
 
 export const PrefixUse: MessageFns<PrefixUse> = {
@@ -1195,6 +1226,9 @@ export const PrefixUse: MessageFns<PrefixUse> = {
     }
     if (message.cursor !== undefined) {
       writer.uint32(34).bytes(message.cursor);
+    }
+    if (message.headroomBaseBytes !== undefined) {
+      writer.uint32(40).uint64(message.headroomBaseBytes);
     }
     return writer;
   },
@@ -1242,6 +1276,14 @@ export const PrefixUse: MessageFns<PrefixUse> = {
             }
 
             message.cursor = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.headroomBaseBytes = longToNumber(reader.uint64());
             continue;
           }
         }

@@ -28,7 +28,11 @@ export interface SetRequest {
   prefix: Buffer;
   limitBytes?: number | undefined;
   limitKeys?: number | undefined;
-  rateBytesPerSecond?: number | undefined;
+  rateBytesPerSecond?:
+    | number
+    | undefined;
+  /** The total by which small updates of existing keys may exceed `limit_bytes`. It needs state version 16. */
+  headroomBytes?: number | undefined;
 }
 
 export interface SetResponse {
@@ -59,6 +63,8 @@ export interface QuotaStatus {
   rateBytesPerSecond: number;
   /** Of each group that has such keys or still counts them. A cluster without shards is group 1. */
   uses: GroupUse[];
+  /** Absent if the quota has none. */
+  headroomBytes?: number | undefined;
 }
 
 export interface GroupUse {
@@ -71,7 +77,13 @@ export interface GroupUse {
 }
 
 function createBaseSetRequest(): SetRequest {
-  return { prefix: Buffer.alloc(0), limitBytes: undefined, limitKeys: undefined, rateBytesPerSecond: undefined };
+  return {
+    prefix: Buffer.alloc(0),
+    limitBytes: undefined,
+    limitKeys: undefined,
+    rateBytesPerSecond: undefined,
+    headroomBytes: undefined,
+  };
 }
 
 export const SetRequest: MessageFns<SetRequest> = {
@@ -87,6 +99,9 @@ export const SetRequest: MessageFns<SetRequest> = {
     }
     if (message.rateBytesPerSecond !== undefined) {
       writer.uint32(32).uint64(message.rateBytesPerSecond);
+    }
+    if (message.headroomBytes !== undefined) {
+      writer.uint32(40).uint64(message.headroomBytes);
     }
     return writer;
   },
@@ -134,6 +149,14 @@ export const SetRequest: MessageFns<SetRequest> = {
             }
 
             message.rateBytesPerSecond = longToNumber(reader.uint64());
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.headroomBytes = longToNumber(reader.uint64());
             continue;
           }
         }
@@ -372,7 +395,14 @@ export const ListResponse: MessageFns<ListResponse> = {
 };
 
 function createBaseQuotaStatus(): QuotaStatus {
-  return { prefix: Buffer.alloc(0), limitBytes: 0, limitKeys: 0, rateBytesPerSecond: 0, uses: [] };
+  return {
+    prefix: Buffer.alloc(0),
+    limitBytes: 0,
+    limitKeys: 0,
+    rateBytesPerSecond: 0,
+    uses: [],
+    headroomBytes: undefined,
+  };
 }
 
 export const QuotaStatus: MessageFns<QuotaStatus> = {
@@ -391,6 +421,9 @@ export const QuotaStatus: MessageFns<QuotaStatus> = {
     }
     for (const v of message.uses) {
       GroupUse.encode(v!, writer.uint32(42).fork()).join();
+    }
+    if (message.headroomBytes !== undefined) {
+      writer.uint32(48).uint64(message.headroomBytes);
     }
     return writer;
   },
@@ -446,6 +479,14 @@ export const QuotaStatus: MessageFns<QuotaStatus> = {
             }
 
             message.uses.push(GroupUse.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.headroomBytes = longToNumber(reader.uint64());
             continue;
           }
         }

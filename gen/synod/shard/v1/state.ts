@@ -420,7 +420,11 @@ export interface ShardResult {
     | string
     | undefined;
   /** After a copy with quotas: the state version of the group has them. Earlier ones ignore them. */
-  hasQuotas?: boolean | undefined;
+  hasQuotas?:
+    | boolean
+    | undefined;
+  /** Likewise for the headroom of quotas. */
+  hasQuotaHeadroom?: boolean | undefined;
 }
 
 function createBaseSharding(): Sharding {
@@ -3200,6 +3204,7 @@ function createBaseShardResult(): ShardResult {
     spareBytes: undefined,
     vacancy: undefined,
     hasQuotas: undefined,
+    hasQuotaHeadroom: undefined,
   };
 }
 
@@ -3237,6 +3242,9 @@ export const ShardResult: MessageFns<ShardResult> = {
     }
     if (message.hasQuotas !== undefined) {
       writer.uint32(88).bool(message.hasQuotas);
+    }
+    if (message.hasQuotaHeadroom !== undefined) {
+      writer.uint32(96).bool(message.hasQuotaHeadroom);
     }
     return writer;
   },
@@ -3340,6 +3348,14 @@ export const ShardResult: MessageFns<ShardResult> = {
             }
 
             message.hasQuotas = reader.bool();
+            continue;
+          }
+          case 12: {
+            if (tag !== 96) {
+              break;
+            }
+
+            message.hasQuotaHeadroom = reader.bool();
             continue;
           }
         }
