@@ -26,6 +26,7 @@ import {
 } from '../replica/directory/identity.js';
 import type { Disk } from '../storage/disk.js';
 import { wrapErrors } from '../storage/file-operations.js';
+import { scratchPrefix } from './scratch-state.js';
 
 /** `etcd` moves the files below `member/`. `plain` creates them at the top, and leaves them where it finds them. */
 export type Layout = 'plain' | 'etcd';
@@ -44,6 +45,11 @@ export const isReplicaFile = (name: string): boolean =>
   /^(identity|restore-incomplete|suspect|forced|log-\d{10}\.segment|reserve-\d+|backlog-\d+|snapshot-\d{16}|state-\d{16})(\.\d+)?(\.tmp)?(-lock|\.damaged)?$/.test(
     name,
   );
+
+/** The restore of release 0.5.0 had no marker, and left only its scratch folder. */
+const isBeingRestored = (names: readonly string[]): boolean =>
+  names.includes(restoreMarker) ||
+  (!names.includes(identityFile) && names.some((name) => name.startsWith(scratchPrefix)));
 
 const isEtcdFolder = (name: string): boolean => name === 'snap' || name === 'wal';
 
@@ -85,7 +91,7 @@ export async function findFiles(dataDirectory: string, layout: Layout): Promise<
   const member = join(dataDirectory, memberFolder);
   const top = await namesIn(dataDirectory);
   const below = top.includes(memberFolder) ? await namesIn(member) : [];
-  if ([...top, ...below].includes(restoreMarker)) throw incompleteRestore(dataDirectory);
+  if (isBeingRestored([...top, ...below])) throw incompleteRestore(dataDirectory);
   if (!top.includes(memberFolder)) return dataDirectory;
   const hasEtcdData = layout === 'etcd' && below.some(isEtcdFolder);
   // etcd ignores the files of Synod and starts without keys, so an import would replace the data by an empty store.

@@ -1,4 +1,4 @@
-import { errorMessage, Interruption, isDiskFull } from '../../runtime/errors.js';
+import { errorMessage, hasCode, Interruption, isDiskFull } from '../../runtime/errors.js';
 import { NoSpaceError } from '../../storage/disk.js';
 import { StorageDamage, StorageFailure } from '../../storage/errors.js';
 
@@ -24,6 +24,7 @@ export async function explained<Value>(path: string, read: () => Promise<Value>)
 
 export const isExplained = (error: unknown): boolean =>
   isDiskFull(error) ||
+  hasCode(error, 'EIO') ||
   [SnapshotError, NoSpaceError, StorageFailure, Interruption].some((kind) => error instanceof kind);
 
 export const damaged = (path: string, problem: string): SnapshotError =>

@@ -38,7 +38,6 @@ export async function loadSnapshot(
     ? explained(path, () => withReader(path, (reader) => reader.load(target, options)))
     : loadSelection(target, options, members);
   const loaded = await loading.finally(() => commits?.finish());
-  options.onLoaded?.(loaded);
   return { ...loaded, state };
 }
 

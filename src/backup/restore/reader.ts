@@ -27,8 +27,6 @@ export interface LoadOptions {
   readonly hashCheck?: 'required' | 'skipped';
   /** Called with the number of bytes read from the file so far, and then with those written to the directory. */
   readonly onProgress?: (bytes: number, phase: 'reading' | 'writing') => void;
-  /** Called when the files have been read and verified. */
-  readonly onLoaded?: (loaded: Loaded) => void;
 }
 
 export interface LoadTarget {

@@ -10,7 +10,7 @@ import { openDirectory } from '../../nodejs/directory.js';
 import { realRandom } from '../../nodejs/random.js';
 import { openDataDirectory } from '../../replica/directory/data-directory.js';
 import type { StateFileOptions } from '../../replica/state-file/incoming.js';
-import { replicaId, type Slot } from '../../replicated-log/ids.js';
+import { incarnation, replicaId, type Slot } from '../../replicated-log/ids.js';
 import type { Member } from '../../replicated-log/peer-registry.js';
 import { defaultRevisionBump, defaultSessionParameters, restoredRevisionLimit } from '../../state/limits.js';
 import type { KeyValueStateMachine } from '../../state/machine.js';
@@ -22,11 +22,13 @@ import { SnapshotError } from './errors.js';
 import { loadSnapshot } from './load.js';
 import type { LoadOptions, SavedFile } from './reader.js';
 import type { GroupOptions } from './selection.js';
-import { restoreInto } from './target.js';
+import { restoreInto, type Claim } from './target.js';
 
 export interface RestoreOptions extends LoadOptions, GroupOptions {
   /** A new or empty directory, or that of an incomplete restore. */
   readonly dataDirectory: string;
+  /** Of a caller that has more to do before the directory is whole. */
+  readonly claim?: Claim;
   readonly id: number;
   /** All members of the new cluster, this one included. */
   readonly peers: readonly MemberOption[];
@@ -37,11 +39,15 @@ export interface RestoreOptions extends LoadOptions, GroupOptions {
   readonly clusterToken?: string;
 }
 
+type ClaimedOptions = RestoreOptions & { readonly claim: Claim };
+
 export interface RestoredSnapshot {
   readonly through: Slot;
   readonly keys: number;
   /** The revision with which the new cluster begins. */
   readonly revision: number;
+  /** See `Loaded.completeThrough`. */
+  readonly completeThrough: number;
   /** Digest of the restored state (without sessions), in hexadecimal. */
   readonly digest: string;
   /** Derived from the file, the bump and the member list, so that members with different states refuse each other (R11). */
@@ -55,17 +61,17 @@ export interface RestoredSnapshot {
 export async function restoreSnapshot(options: RestoreOptions): Promise<RestoredSnapshot> {
   const members = checkMembers(options.peers, options.id);
   const { dataDirectory } = options;
-  return restoreInto(dataDirectory, () =>
-    withScratchState(dataDirectory, (scratch) => restoreWith(options, members, scratch)),
+  return restoreInto(dataDirectory, options, (claim) =>
+    withScratchState(dataDirectory, (scratch) => restoreWith({ ...options, claim }, members, scratch)),
   );
 }
 
 async function restoreWith(
-  options: RestoreOptions,
+  options: ClaimedOptions,
   members: readonly Member[],
   scratch: StateFileOptions,
 ): Promise<RestoredSnapshot> {
-  const { state, digest, isOwn, place } = await loadSnapshot(options, members, scratch);
+  const { state, digest, isOwn, place, completeThrough } = await loadSnapshot(options, members, scratch);
   if (state.administration.isImporting)
     throw new SnapshotError(`${options.path} holds an unfinished migration`);
   const { clusterToken = '', bumpRevision = isOwn ? defaultRevisionBump : 0 } = options;
@@ -79,7 +85,7 @@ async function restoreWith(
     bumpRevision,
   );
   place?.(clusterId, `${bumpRevision} ${clusterToken}`);
-  return initializeDirectory(options, members, clusterId, state, scratch);
+  return { ...(await initializeDirectory(options, members, clusterId, state, scratch)), completeThrough };
 }
 
 /** As `restoreSnapshot`, but writes a file in etcd's format. @throws SnapshotError */
@@ -110,12 +116,12 @@ function checkBump(bump: number, revision: number): void {
 
 /** Initializes a data directory with `state`. @throws SnapshotError */
 async function initializeDirectory(
-  { path, dataDirectory, id, engine, onProgress }: RestoreOptions,
+  { path, dataDirectory, id, engine, onProgress, claim }: ClaimedOptions,
   members: readonly Member[],
   clusterId: string,
   state: KeyValueStateMachine,
   scratch: StateFileOptions,
-): Promise<RestoredSnapshot> {
+): Promise<Omit<RestoredSnapshot, 'completeThrough'>> {
   const snapshot = state.snapshot();
   const { through, digest } = snapshot;
   if (through === undefined) throw new SnapshotError(`${path} contains no applied slot`);
@@ -139,6 +145,7 @@ async function initializeDirectory(
       clusterId,
     },
     newClusterId: clusterId,
+    newDirectoryId: incarnation(claim.idPrefix + realRandom.hex(16)),
     initialSnapshot: { ...snapshot, chunks },
     moveStateFile:
       snapshot.isOnDisk === true ? () => keepScratchFile(state, scratch, dataDirectory) : undefined,

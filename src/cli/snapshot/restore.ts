@@ -1,10 +1,11 @@
 import { stat } from 'node:fs/promises';
 import { isDraft } from '../../backup/draft.js';
-import { obstaclesIn, restoreInto } from '../../backup/restore/target.js';
+import { obstaclesIn, restoreInto, type Claim } from '../../backup/restore/target.js';
+import { checkInterruption, Interruption, isDiskFull } from '../../runtime/errors.js';
 import { peerAddressOf } from '../../server/addresses.js';
 import { restoreSnapshot, type RestoredSnapshot } from '../../backup/restore/restore.js';
 import { savedGroups } from '../../backup/restore/selection.js';
-import type { MemberOption } from '../../server/members.js';
+import { OptionsError, type MemberOption } from '../../server/members.js';
 import { replicaAddresses } from '../dev/command.js';
 import { firstNames, listDirectory, replicaDirectory, writeClusterConfig } from '../dev/directory.js';
 import { CommandFailure, directoryRefused, exitCodes, wrongUsage, type ExitCode } from '../errors.js';
@@ -47,24 +48,20 @@ export async function restoreCommand(
     memberCount: target?.peers.length ?? 1,
     ids: target?.directories.map(({ id }) => id) ?? [0],
   };
-  const archived = await archivedRestore(file, flags, members, terminal);
+  // This only reads, so a signal need not wait for its end.
+  const findMoment = (): Promise<ArchivedRestore | undefined> =>
+    Promise.race([
+      archivedRestore(file, flags, members, terminal),
+      whenAborted(terminal.interrupted).then(() => Promise.reject(new Interruption())),
+    ]);
   if (target === undefined) {
-    if (archived === undefined)
+    const moment = await findMoment();
+    if (moment === undefined)
       throw wrongUsage('--format etcd needs a backup directory, and --at or --at-revision');
-    return restoreForEtcd(archived, flags, terminal);
+    return restoreForEtcd(moment, flags, terminal);
   }
-  const interrupted = whenAborted(terminal.interrupted).then(() => {
-    const message = `interrupted; ${dataDir} is incomplete; run the same command again`;
-    throw new CommandFailure({ kind: 'interrupted', message });
-  });
-  const { through, keys, revision, completeThrough, digest, clusterId } = await withProgress(
-    flags,
-    terminal,
-    (show) => Promise.race([restoreTarget(file, flags, target, archived, show), interrupted]),
-  ).catch((error: unknown) => {
-    throw fileFailure(error, file);
-  });
-  await archived?.record();
+  const { archived, restored } = await restoreTarget(file, flags, target, findMoment, terminal);
+  const { through, keys, revision, completeThrough, digest, clusterId } = restored;
   printFields(
     {
       file,
@@ -100,36 +97,52 @@ function groupAdvice(groups: readonly number[], group: number | undefined): stri
     : `it serves no client before \`synod group add ENDPOINT\` at the restored group 1, or with \`--as ${group}\` at the old one`;
 }
 
-type Restored = RestoredSnapshot & { readonly completeThrough: number };
+type Restored = RestoredSnapshot;
 
-/** A cluster for `dev` is whole only with all of its replicas and its configuration. */
-function restoreTarget(
+/** The directory stays marked from before the archive is read until the restore is recorded there. @throws CommandFailure */
+async function restoreTarget(
   path: string,
   flags: RestoreFlags,
   target: Target,
-  archived: ArchivedRestore | undefined,
-  show: ShowProgress,
-): Promise<Restored> {
+  findMoment: () => Promise<ArchivedRestore | undefined>,
+  terminal: Terminal,
+): Promise<{ readonly archived: ArchivedRestore | undefined; readonly restored: Restored }> {
   const { dataDir, engine } = flags;
   const { layout } = target;
-  if (layout === undefined) return restoreAll(path, flags, target, archived, show);
-  return restoreInto(dataDir, async () => {
-    const restored = await restoreAll(path, flags, target, archived, show);
-    await writeClusterConfig(dataDir, { clusterId: restored.clusterId, engine, ...layout });
-    return restored;
-  });
+  let isWriting = false;
+  const isRejection = (error: unknown): boolean =>
+    error instanceof OptionsError || (error instanceof CommandFailure && !isWriting);
+  try {
+    return await restoreInto(dataDir, { isRejection }, async (claim) => {
+      const archived = await findMoment();
+      isWriting = true;
+      const restored = await withProgress(flags, terminal, (show) =>
+        restoreAll(path, flags, { ...target, claim }, archived, (text) => {
+          checkInterruption(terminal.interrupted);
+          show(text);
+        }),
+      );
+      if (layout !== undefined)
+        await writeClusterConfig(dataDir, { clusterId: restored.clusterId, engine, ...layout });
+      await archived?.record();
+      return { archived, restored };
+    });
+  } catch (error) {
+    if (!(error instanceof Interruption)) throw fileFailure(error, isDiskFull(error) ? dataDir : path);
+    const message = `interrupted; ${dataDir} is incomplete; run the same command again`;
+    throw new CommandFailure({ kind: 'interrupted', message });
+  }
 }
 
 async function restoreAll(
   path: string,
   { engine, bumpRevision, group, newer }: RestoreFlags,
-  { peers, directories }: Target,
+  { peers, directories, claim }: Target & { readonly claim: Claim },
   archived: ArchivedRestore | undefined,
   show: ShowProgress,
 ): Promise<Restored> {
   const size = formatSize((await stat(path)).size);
   let restored: RestoredSnapshot | undefined;
-  let completeThrough = 0;
   for (const { id, directory: dataDirectory } of directories) {
     restored = await restoreSnapshot({
       path,
@@ -141,7 +154,7 @@ async function restoreAll(
       opened: archived?.moment.file,
       group,
       newerPaths: newer,
-      onLoaded: (loaded) => void (completeThrough = loaded.completeThrough),
+      claim,
       onProgress: (bytes, phase) => {
         const done = formatSize(bytes);
         const read = (group ?? newer ?? archived) === undefined ? `read ${done} of ${size}` : `took ${done}`;
@@ -150,7 +163,7 @@ async function restoreAll(
     });
   }
   if (restored === undefined) throw new Error('no replica to restore');
-  return { ...restored, completeThrough };
+  return restored;
 }
 
 /** The directories to create. */

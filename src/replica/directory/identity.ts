@@ -104,12 +104,12 @@ export class DirectoryMismatch extends Error {
   }
 }
 
-/** An empty file that exists from before a restore reads its snapshot until the directory is whole. */
+/** A file that exists from before a restore reads its snapshot until the directory is whole. */
 export const restoreMarker = 'restore-incomplete';
 
 export const incompleteRestore = (directory: string): DirectoryMismatch =>
   new DirectoryMismatch(
-    `the restore into ${directory} is still running, or was interrupted. Wait for it, or run it again`,
+    `the restore into ${directory} is still running, or was interrupted. Wait for it, or run it again. If you have put other files there instead, delete the file ${restoreMarker}`,
   );
 
 /** The identity that the caller expects in a data directory. */
