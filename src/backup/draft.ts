@@ -1,14 +1,13 @@
 /**
- * A command saves a file in a folder of its own beside the target, so that two runs never publish each other's unfinished work. Backups
- * often lie on shared file systems, where no lock can distinguish a killed run from a slow one. So a run deletes all earlier drafts of its
- * target, and a run that has lost its draft fails.
+ * A command saves a file in a folder of its own beside the target, so that two runs never publish each other's unfinished work. The name
+ * of the folder identifies its process, so that a later run can delete what a killed one has left.
  */
 
-import { createHash } from 'node:crypto';
-import { existsSync } from 'node:fs';
+import { hostname } from 'node:os';
 import { mkdtemp, readdir, rename, rm, stat } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
 import { syncNodeDirectory } from '../nodejs/disk.js';
+import { hasCode } from '../runtime/errors.js';
 import { SnapshotError } from './restore/errors.js';
 
 const draftPrefix = '.synod-draft-';
@@ -18,6 +17,20 @@ export const isDraft = (name: string): boolean => name.startsWith(draftPrefix);
 /** A draft that cannot be deleted, such as that of another user, only takes space. */
 const discard = (folder: string): Promise<void> =>
   rm(folder, { recursive: true, force: true }).catch(() => undefined);
+
+const localPrefix = (): string => `${draftPrefix}${encodeURIComponent(hostname())}@`;
+
+/** On a shared file system, only its age shows that the draft of another machine is abandoned. */
+const draftLimitMs = 24 * 3_600_000;
+
+async function isAbandoned(parent: string, name: string): Promise<boolean> {
+  try {
+    if (name.startsWith(localPrefix())) process.kill(Number.parseInt(name.slice(localPrefix().length)), 0);
+    return Date.now() - (await stat(join(parent, name))).mtimeMs > draftLimitMs;
+  } catch (error) {
+    return hasCode(error, 'ESRCH');
+  }
+}
 
 /** @throws SnapshotError */
 async function checkTarget(path: string, overwrites: boolean): Promise<void> {
@@ -36,9 +49,10 @@ export async function saveThroughDraft<Value>(
 ): Promise<Value> {
   await checkTarget(path, overwrites);
   const parent = dirname(resolve(path));
-  const prefix = `${draftPrefix}${createHash('sha256').update(basename(path)).digest('hex').slice(0, 16)}-`;
-  for (const name of await readdir(parent)) if (name.startsWith(prefix)) await discard(join(parent, name));
-  const folder = await mkdtemp(join(parent, prefix));
+  // A directory can allow writes without listings.
+  const drafts = (await readdir(parent).catch(() => [])).filter(isDraft);
+  for (const name of drafts) if (await isAbandoned(parent, name)) await discard(join(parent, name));
+  const folder = await mkdtemp(join(parent, `${localPrefix()}${process.pid}-`));
   try {
     const draftPath = join(folder, basename(path));
     const saved = await save(draftPath);
@@ -46,10 +60,6 @@ export async function saveThroughDraft<Value>(
     await rename(draftPath, path);
     await syncNodeDirectory(parent);
     return saved;
-  } catch (error) {
-    throw existsSync(folder)
-      ? error
-      : new SnapshotError(`a later command is saving ${path}; this one has saved nothing`);
   } finally {
     await discard(folder);
   }
