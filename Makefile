@@ -34,7 +34,7 @@ export SYNOD_EXHAUSTIVE SYNOD_SEED
 include test/parts.mk
 
 SLOW_FILES = $(patsubst %,test/%.test.ts,$(shell grep '^[a-z]' test/slow-files.txt))
-LEFT_OUT = $(if $(SYNOD_EXHAUSTIVE),,%.soak.test.ts $(if $(SLOW),,$(SLOW_FILES)))
+LEFT_OUT = $(if $(SYNOD_EXHAUSTIVE),,%.soak.test.ts $(if $(filter all,$(SLOW)),,$(SLOW_FILES)))
 selected = $(if $(FILES),$(filter $(1),$(FILES)),$(filter-out $(LEFT_OUT),$(1)))
 
 # The folder or the name of a test file determines its tier; see docs/internals/testing.md.
