@@ -31,7 +31,7 @@ function processTerminal(output: StandardOutput, runsUntilStopped: () => void): 
       const { isTTY, columns, rows } = process.stdout;
       return isTTY && columns > 0 ? { columns, rows } : undefined;
     },
-    flush: (signal) => output.flush(signal),
+    flush: (signal, aboveBytes) => output.flush(signal, aboveBytes),
     runsUntilStopped,
     isInteractive: process.stderr.isTTY,
     isOutputTerminal: process.stdout.isTTY,

@@ -1,10 +1,13 @@
 import { writeFileSync } from 'node:fs';
 import { Socket } from 'node:net';
 
+/** The memory of a pending write beside its text. */
+const writeOverheadBytes = 256;
+
 /** Standard output, which remembers its first error. Nothing is written after an error, so the output never has a gap. */
 export class StandardOutput {
   failure: unknown;
-  #pendingWrites = 0;
+  #pendingBytes = 0;
   readonly #waiters = new Set<() => void>();
 
   constructor() {
@@ -12,14 +15,17 @@ export class StandardOutput {
   }
 
   get isFlushed(): boolean {
-    return this.#pendingWrites === 0;
+    return this.#pendingBytes === 0;
   }
 
   write(text: string): void {
     if (this.failure !== undefined) return;
     if (process.stdout instanceof Socket) {
-      this.#pendingWrites += 1;
-      process.stdout.write(text, this.#onWritten);
+      // Buffers lie outside the heap, which can be small.
+      const bytes = Buffer.from(text);
+      const costBytes = bytes.length + writeOverheadBytes;
+      this.#pendingBytes += costBytes;
+      process.stdout.write(bytes, (error) => this.#onWritten(costBytes, error));
       return;
     }
     try {
@@ -31,8 +37,8 @@ export class StandardOutput {
   }
 
   /** See `Terminal.flush`. */
-  async flush(signal: AbortSignal): Promise<boolean> {
-    if (!this.isFlushed && !signal.aborted)
+  async flush(signal: AbortSignal, aboveBytes = 0): Promise<boolean> {
+    if (this.#pendingBytes > aboveBytes && !signal.aborted)
       await new Promise<void>((resolve) => {
         const finish = (): void => {
           this.#waiters.delete(finish);
@@ -45,9 +51,9 @@ export class StandardOutput {
     return this.failure === undefined;
   }
 
-  readonly #onWritten = (error?: Error | null): void => {
+  #onWritten(costBytes: number, error?: Error | null): void {
     if (error) this.failure ??= error;
-    this.#pendingWrites -= 1;
+    this.#pendingBytes -= costBytes;
     if (this.isFlushed) for (const finish of this.#waiters) finish();
-  };
+  }
 }

@@ -18,8 +18,11 @@ export interface Terminal {
   readonly isOutputTerminal?: boolean;
   /** The present size of standard output; undefined unless it is a terminal. */
   readonly screen?: { readonly columns: number; readonly rows: number } | undefined;
-  /** Resolves once all results are written, or `signal` aborts. Resolves to false if standard output is closed or has failed. */
-  flush?(signal: AbortSignal): Promise<boolean>;
+  /**
+   * If more than `aboveBytes` of results are pending, waits until all are written, or `signal` aborts. Resolves to false if standard
+   * output is closed or has failed.
+   */
+  flush?(signal: AbortSignal, aboveBytes: number): Promise<boolean>;
   /** Declares that a signal is the normal end of this command, which then needs no reader for its last output. */
   runsUntilStopped?(): void;
   /**
@@ -66,9 +69,12 @@ export function printResult(
   return exitCodes.done;
 }
 
+/** A command gets this far ahead of its reader, because the store can compact the revision that it reads. */
+const readAheadBytes = 32 * 2 ** 20;
+
 /** Keeps a long output from piling up in memory. Resolves to false if further output is in vain. */
-export const waitForReader = (terminal: Terminal): Promise<boolean> =>
-  terminal.flush?.(terminal.interrupted) ?? Promise.resolve(true);
+export const waitForReader = (terminal: Terminal, aboveBytes = readAheadBytes): Promise<boolean> =>
+  terminal.flush?.(terminal.interrupted, aboveBytes) ?? Promise.resolve(true);
 
 /** Resolves when `signal` aborts. */
 export function whenAborted(signal: AbortSignal): Promise<void> {

@@ -8,13 +8,13 @@ const hasNodeFlag = (pattern: RegExp): boolean =>
 export const ignoresHangup = (): boolean => process.env['SYNOD_NOHUP'] === '1';
 
 /**
- * Without a listener, SIGUSR1 opens a debugger for all users of the machine, and SIGUSR2 kills the process. Flags such as
+ * Without a listener, SIGUSR1 opens a debugger for all users of the machine, and SIGUSR2 and SIGALRM kill the process. Flags such as
  * `--heapsnapshot-signal` add their own listeners, and so keep working.
  */
 export function ignoreStraySignals(): void {
   const ignore = (): void => undefined;
   if (!hasNodeFlag(/--(inspect|debug[-_]port)/)) process.on('SIGUSR1', ignore);
-  process.on('SIGUSR2', ignore);
+  process.on('SIGUSR2', ignore).on('SIGALRM', ignore);
   if (ignoresHangup()) process.on('SIGHUP', ignore);
 }
 

@@ -31,7 +31,7 @@ describe('the process of a replica', () => {
     expect(shown('args', members.daemons[0]!)).to.match(/^etcd --name m0 .* --listen-peer-urls=\S+:\d+$/);
   });
 
-  for (const signal of ['SIGUSR1', 'SIGUSR2', 'SIGHUP'] as const)
+  for (const signal of ['SIGUSR1', 'SIGUSR2', 'SIGALRM', 'SIGHUP'] as const)
     it(`ignores ${signal} under nohup`, async () => {
       const replica = await serve(['nohup']);
       replica.kill(signal);

@@ -1,6 +1,8 @@
 import { readFile } from 'node:fs/promises';
 import { z } from 'zod';
 import type { Change, Entry, Keys, Transaction } from '../../client/store.js';
+import { ExternalSort } from '../../nodejs/external-sort.js';
+import { usableHeapBytes } from '../../nodejs/memory.js';
 import { receiveLimitBytes } from '../../rpc/channel.js';
 import { JsonError, parseJson } from '../../runtime/json-parser.js';
 import { decodeText } from '../../runtime/text.js';
@@ -116,27 +118,38 @@ export async function deleteCommand(key: string, flags: KeysFlags, terminal: Ter
   return printResult(terminal, flags, { deleted }, `${deleted}\n`);
 }
 
+/** A longer list waits in a temporary file. */
+const listMemoryBytes = (): number => usableHeapBytes() / 8;
+
 /** @throws CommandFailure */
 export async function listCommand(prefix: string, flags: ListFlags, terminal: Terminal): Promise<ExitCode> {
   const { json, values } = flags;
+  const entries = new ExternalSort<{ readonly text: string }>({
+    bytesOf: ({ text }) => text.length,
+    memoryBytes: listMemoryBytes(),
+  });
   await call('list', flags, terminal, async (clerk, limits) => {
     const listed = clerk.list({ prefix }, { ...limits, keysOnly: !values });
-    const entries: object[] = [];
     for await (const entry of listed) {
-      if (json) entries.push(entryToJson(entry, values === true));
+      if (json) await entries.add({ text: JSON.stringify(entryToJson(entry, values === true)) });
       else terminal.out(`${keyText(entry)}${values ? `\t${bytesText(entry.bytes)}` : ''}\n`);
       if (!(await waitForReader(terminal))) return;
     }
-    if (json) await printEntries(entries, terminal);
-  });
+    if (json) await printEntries(entries.sorted(), terminal);
+  }).finally(() => entries.close());
   return exitCodes.done;
 }
 
-/** JSON is printed at the end, because an error takes its place. As one string, it could exceed the limit of V8. */
-async function printEntries(entries: readonly object[], terminal: Terminal): Promise<void> {
+/** JSON is printed at the end, because an error takes its place. */
+async function printEntries(
+  entries: AsyncIterable<{ readonly text: string }>,
+  terminal: Terminal,
+): Promise<void> {
   terminal.out('{"entries":[');
-  for (const [index, entry] of entries.entries()) {
-    printResult(terminal, {}, {}, (index === 0 ? '' : ',') + JSON.stringify(entry));
+  let separator = '';
+  for await (const entry of entries) {
+    printResult(terminal, {}, {}, separator + entry.text);
+    separator = ',';
     if (!(await waitForReader(terminal))) return;
   }
   terminal.out(']}\n');
@@ -155,7 +168,6 @@ const describeChange = (change: Change): string =>
 /** Runs until it is interrupted. @throws CommandFailure */
 export async function watchCommand(key: string, flags: WatchFlags, terminal: Terminal): Promise<ExitCode> {
   const { fromRevision, json } = flags;
-  terminal.runsUntilStopped?.();
   await call('watch', flags, terminal, async (clerk) => {
     const from = fromRevision === undefined ? {} : { fromRevision };
     for await (const change of await clerk.watch(keysOf(key, flags), {
@@ -169,6 +181,8 @@ export async function watchCommand(key: string, flags: WatchFlags, terminal: Ter
   }).catch((error: unknown) => {
     if (!terminal.interrupted.aborted) throw error;
   });
+  // After an error, the reader still gets all earlier changes.
+  terminal.runsUntilStopped?.();
   return exitCodes.done;
 }
 

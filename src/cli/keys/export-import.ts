@@ -28,22 +28,34 @@ export async function exportCommand(
   let leased = 0;
   const progress = new Progress(terminal, flags.json ?? false);
   progress.repeat(() => `exported ${counted(exported, 'key')}`, progressIntervalMs);
-  const isWhole = await call('export', flags, terminal, async (clerk, limits) => {
+  await call('export', flags, terminal, async (clerk, limits) => {
     for await (const entry of clerk.list({ prefix }, limits)) {
       printJson(terminal, { ...keyField(entry), ...valueField(entry) });
-      if (!(await waitForReader(terminal))) return false;
+      if (!(await waitForReader(terminal))) return;
       exported += 1;
       if (entry.leaseId !== undefined) leased += 1;
     }
-    return true;
-  }).finally(() => progress.end());
-  if (!isWhole) return exitCodes.outputClosed;
+  })
+    .catch((error: unknown) => {
+      throw error instanceof CommandFailure && exported > 0 ? exportFailure(error.details, exported) : error;
+    })
+    .finally(() => progress.end());
+  if (!(await waitForReader(terminal, 0))) return exitCodes.outputClosed;
   if (leased === 0) return exitCodes.done;
   const warning = `leases are not exported: ${counted(leased, 'key')} with a lease will not expire after an import`;
   if (flags.json)
     pinoLogger(flags.logLevel, { command: 'export' }).warn('leases-not-exported', warning, { keys: leased });
   else terminal.note(warning);
   return exitCodes.done;
+}
+
+function exportFailure(cause: FailureDetails, exported: number): CommandFailure {
+  const remedy =
+    cause.reason === 'REVISION_COMPACTED'
+      ? '; export to a file, which is faster than a slow reader, or use `synod snapshot save`'
+      : '';
+  const message = `${cause.message}; the export is incomplete after ${counted(exported, 'key')}${remedy}`;
+  return new CommandFailure({ ...cause, message });
 }
 
 const emptyKey = 'a key has at least 1 byte';

@@ -44,7 +44,7 @@ export async function watchStatus(
       else if (frame.situation !== last?.situation)
         terminal.out(`${new Date().toISOString()}\n${frame.lines.join('\n')}\n\n`);
       last = frame;
-      if (!(await waitForReader(terminal))) return;
+      if (!(await waitForReader(terminal, 0))) return;
       await realClock.sleep(intervalMs, interrupted);
     }
   } catch (error) {

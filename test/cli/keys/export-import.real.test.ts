@@ -204,7 +204,10 @@ describe('Keys, files and text of the command', () => {
       input.write(numbered(101));
       await until('progress', hangLimitMs, () => terminal.shown.includes('imported 100 keys') || undefined);
       terminal.interrupt();
-      expect((await running).stderr).to.equal('synod: interrupted; imported 100 keys, up to line 100\n');
+      expect(await running).to.include({
+        exitCode: 130,
+        stderr: 'synod: interrupted; imported 100 keys, up to line 100\n',
+      });
     });
   });
 

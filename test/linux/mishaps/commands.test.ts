@@ -1,7 +1,16 @@
 /** Exit code 0 means that the work is whole, nothing good is destroyed, and nothing half made is later taken for whole. */
 import { expect } from 'chai';
 import { once } from 'node:events';
-import { cpSync, existsSync, readdirSync, readFileSync, rmSync, statSync, truncateSync } from 'node:fs';
+import {
+  cpSync,
+  existsSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  truncateSync,
+  writeFileSync,
+} from 'node:fs';
 import { createServer, type AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { synodProgram } from '../../../src/cli/program.js';
@@ -9,9 +18,8 @@ import { leafCommands, pathOf } from '../../cli/command-tree.js';
 import { FakeTerminal } from '../../cli/fake-terminal.js';
 import { commandPath } from '../../processes/command.js';
 import { randomFor } from '../../scenarios/report.js';
-import { variantsOfRun } from '../../support/exhaustive.js';
 import { runningProcesses, stopProcesses, TestProcess, type ExitedProcess } from '../../support/process.js';
-import { hangLimitMs } from '../../support/run-settings.js';
+import { hangLimitMs, isExhaustive } from '../../support/run-settings.js';
 import { fill } from '../fill.js';
 import { run } from '../run.js';
 import { rows, type Row } from './table.js';
@@ -171,7 +179,9 @@ function* ofFiles(row: Row): Generator<Mishap> {
         '-etrace=fsync,fdatasync',
         '-einject=fsync,fdatasync:delay_exit=100ms',
       ];
-      await expectTruth(row, ...(await Promise.all([start(row, slowly).exited, start(row, slowly).exited])));
+      const results = await Promise.all([start(row, slowly).exited, start(row, slowly).exited]);
+      expect(results.map(({ exit }) => exit)).to.include(0);
+      await expectTruth(row, ...results);
     },
   ];
 }
@@ -202,7 +212,9 @@ describe('a command that meets a mishap', function () {
   const essential = cells.filter(({ row, title }) =>
     /^export|^etcdutl snapshot restore.*SIGKILL while/.test(row.line + title),
   );
-  for (const { row, title, meet } of new Set([...variantsOfRun(cells, 13), ...essential]))
+  // A new row must not change which of the other cells run.
+  const drawn = cells.filter(({ row, title }) => isExhaustive || randomFor(row.line + title).below(13) === 0);
+  for (const { row, title, meet } of new Set([...drawn, ...essential]))
     it(`${row.line}: ${title}`, () => prepare(row).then(meet));
 
   it('snapshot save: a second run that is killed, while the first is about to finish', async () => {
@@ -217,7 +229,18 @@ describe('a command that meets a mishap', function () {
     const second = await injected(row, 'pwrite64', 'signal=SIGKILL:when=2');
     first.kill('SIGCONT');
     await expectTruth(row, await first.exited, second);
-    expect(readdirSync(variables.OUT)).to.deep.equal(['file']);
+    expect(first.exit, first.stderr).to.equal(0);
+    await world.synod('snapshot save $OUT/next @', variables);
+    expect(readdirSync(variables.OUT)).to.deep.equal(['file', 'next']);
+  });
+
+  it('snapshot restore: a second run, after the old files were put back', async () => {
+    const row = rows.find(({ line }) => line.startsWith('snapshot restore $IN/saved.synod'))!;
+    await injected(row, 'pread64', 'signal=SIGKILL:when=2', row.reads);
+    await prepare({ line: '', copies: '$IN/large' });
+    expect((await start(row).exited).stderr).to.include('To use them, delete restore-incomplete');
+    rmSync(join(variables.OUT, 'data/restore-incomplete'));
+    expect(await row.isWhole!(world, variables.OUT)).to.equal(true);
   });
 
   const exporting = { line: 'export k/ @' };
@@ -230,12 +253,29 @@ describe('a command that meets a mishap', function () {
     expect([exit, statSync(join(variables.OUT, 'file')).size]).to.deep.equal([74, 4096]);
   });
 
-  it('export: a slow reader, for which it waits', async () => {
-    const row = { line: `${exporting.line} --log-level debug` };
-    const script = '"$@" | { read -r first; sleep 2; echo reading >&2; echo "$first"; cat; }';
-    const { exit, stdout, stderr } = await start(row, shell(script)).exited;
+  it('export: a slow reader of a few megabytes, during a compaction', async () => {
+    const script = '"$@" | { until [ -e compacted ]; do sleep 0.1; done; cat; }';
+    const command = start({ line: `${exporting.line} --log-level debug` }, shell(script));
+    await command.printed('stderr', /call-ended/);
+    const { revision } = JSON.parse(await world.synod('txn $IN/txn.json @')) as { revision: number };
+    await world.synod(`compact ${revision} @`);
+    writeFileSync(join(variables.OUT, 'compacted'), '');
+    const { exit, stdout } = await command.exited;
     expect([exit, stdout === world.exported]).to.deep.equal([0, true]);
-    expect(stderr).to.match(/^reading$[^]*call-ended/m);
+  });
+
+  it('export and list: more than their heap, for a slow reader', async () => {
+    for (let index = 0; index < 80; index += 1) await world.synod(`put long/${index} ${'v'.repeat(1e6)} @`);
+    const reader = '{ read -rn 1; sleep 3; echo reading >&2; tr -cd v | wc -c; }';
+    for (const words of ['export', 'list --values']) {
+      const row = { line: `${words} long/ --log-level debug @` };
+      const { exit, stdout, stderr } = await start(
+        row,
+        shell(`NODE_OPTIONS=--max-old-space-size=64 "$@" | ${reader}`),
+      ).exited;
+      expect([exit, Math.floor(Number(stdout) / 1000)], stderr).to.deep.equal([0, 80_000]);
+      expect(stderr).to.match(/^reading$[^]*call-ended/m);
+    }
   });
 
   for (const row of [exporting, { line: 'list k/ --values @' }])

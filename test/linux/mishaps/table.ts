@@ -158,6 +158,13 @@ const table: readonly (Row | string)[] = [
     syncs: 2,
     isWhole: restores('data/snapshot.db'),
   },
+  {
+    line: 'snapshot restore $IN/archive --at-revision $REVISION --data-dir $OUT/data --id 1 --peers 1=$PEER',
+    reads: '$SEGMENT',
+    readCount: 1,
+    syncs: 8,
+    isWhole: startsWith(serve),
+  },
   'backup list $IN/backups',
   { line: 'backup verify $IN/backups @', stopped: 5 },
   {

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Clerk } from '../../../src/index.js';
 import { runCommandLine } from '../../cli/fake-terminal.js';
@@ -65,6 +65,12 @@ export async function startWorld() {
   rmSync(join(directory.path, 'large/lock'), { recursive: true });
   await replica.until('the archive has all keys', async () =>
     (await synod('backup verify $IN/backups --json')).includes(`"keys":${keyCount + 1}`),
+  );
+  const archive = join(directory.path, 'archive');
+  cpSync(join(directory.path, 'backups'), archive, { recursive: true });
+  variables['SEGMENT'] = join(
+    archive,
+    readdirSync(archive).findLast((name) => name.endsWith('.revisions'))!,
   );
 
   /** Starts a server. Returns false if it refuses its directory, and fails if it serves without all keys. */
