@@ -9,6 +9,7 @@ import type { GetOperation, Result, Session, SessionOperation, SessionRequest } 
 import type { ClusterLimits, SetAlarm } from '../state/quota.js';
 import type { ReadView } from '../state/read-view.js';
 import type { StateView } from '../state/snapshot/writer.js';
+import type { Membership } from '../replicated-log/membership.js';
 import type { Handover } from './handover.js';
 import type { HelloProtocol } from './membership/handshake.js';
 import type { MemberOperations } from './membership/operations.js';
@@ -102,6 +103,7 @@ export interface ServiceBackend {
   readonly leaderAddress: string | undefined;
   /** Hash of the addresses of all members for clients, as far as they are known; 0 if clients cannot ask for them. */
   readonly membersHash: number;
+  readonly membership?: Membership;
   /** Changes the members. Undefined for an engine whose view service names the servers. */
   readonly memberOperations:
     | Pick<MemberOperations, 'change' | 'begin' | 'announce' | 'setPolicy'>

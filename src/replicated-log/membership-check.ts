@@ -1,4 +1,4 @@
-import type { MemberCommand, Membership } from './membership.js';
+import type { MemberCommand, MemberListing, Membership } from './membership.js';
 import { addressOfUrl } from './peer-urls.js';
 
 /** Longer than any socket path, and than any host name with a port. */
@@ -13,6 +13,13 @@ const idLimit = 64;
 /** Replicas that run are in contact several times within it. */
 const shortestSilenceMs = 2000;
 
+const listingLimit = 4096;
+
+export const listingProblem = ({ name, clientUrls }: MemberListing): string | undefined =>
+  [name, ...clientUrls].join().length <= listingLimit
+    ? undefined
+    : `the name and the client URLs of a member exceed ${listingLimit} characters`;
+
 /** Describes why a command of a peer must not be stored; undefined if it may. */
 export function memberCommandProblem(command: MemberCommand): string | undefined {
   switch (command.kind) {
@@ -23,9 +30,9 @@ export function memberCommandProblem(command: MemberCommand): string | undefined
       const wrong = [address, ...urls.map(addressOfUrl)].find(
         ({ length }) => length === 0 || length > addressLimit,
       );
-      return wrong === undefined
-        ? undefined
-        : `a replica address has ${wrong.length} characters; it must have 1 to ${addressLimit}`;
+      if (wrong !== undefined)
+        return `a replica address has ${wrong.length} characters; it must have 1 to ${addressLimit}`;
+      return command.kind === 'register' ? command.listing && listingProblem(command.listing) : undefined;
     }
     case 'change-members': {
       const count = command.add.length + command.remove.length;

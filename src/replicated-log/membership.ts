@@ -47,6 +47,12 @@ export function countVoters({ voters }: Epoch, replicas: Iterable<ReplicaId>): n
 export const includesMajority = (epoch: Epoch, replicas: Iterable<ReplicaId>): boolean =>
   countVoters(epoch, replicas) >= majorityOfVoters(epoch);
 
+/** How a replica appears in the member list of the etcd API. */
+export interface MemberListing {
+  readonly name: string;
+  readonly clientUrls: readonly string[];
+}
+
 /** A replica that takes part in the log: a voter, or a learner, which only applies it. */
 export interface RegisteredReplica {
   readonly id: ReplicaId;
@@ -60,6 +66,7 @@ export interface RegisteredReplica {
   readonly announcedUrls?: readonly string[];
   /** Set if it was announced as a voter: it is promoted as soon as it has caught up. */
   readonly becomesVoter?: true;
+  readonly listing?: MemberListing;
 }
 
 /** The members of a cluster, as part of the replicated state. */
@@ -86,6 +93,7 @@ export type MemberCommand =
       readonly directory: Incarnation;
       readonly address: string;
       readonly urls?: readonly string[];
+      readonly listing?: MemberListing;
     }
   /** Stores the address at which a replica will start. Without an id, reserves one for the new directory that joins from there. */
   | {
@@ -178,13 +186,20 @@ export const urlsOfReplica = ({ announcedUrls, urls }: RegisteredReplica): reado
 
 const addressesIn = (urls: readonly string[]): string[] => sortedUrls(urls.map(addressOfUrl));
 
-const addressesOfReplica = (replica: RegisteredReplica): string[] =>
+export const addressesOfReplica = (replica: RegisteredReplica): string[] =>
   addressesIn(urlsOfReplica(replica) ?? [replica.address]);
 
 /** The command as a release without lists of peer URLs decodes it. */
 export function withoutUrls(command: MemberCommand): MemberCommand {
   if (command.kind !== 'register' && command.kind !== 'announce') return command;
   const { urls: _urls, ...rest } = command;
+  return rest;
+}
+
+/** The command as a release without stored names decodes it. */
+export function withoutListing(command: MemberCommand): MemberCommand {
+  if (command.kind !== 'register') return command;
+  const { listing: _listing, ...rest } = command;
   return rest;
 }
 
@@ -221,7 +236,7 @@ const refused = (membership: Membership, refusal: MemberRefusal): Applied => ({
 
 function register(
   membership: Membership,
-  { id, directory, address, urls }: Extract<MemberCommand, { readonly kind: 'register' }>,
+  { id, directory, address, urls, listing }: Extract<MemberCommand, { readonly kind: 'register' }>,
 ): Applied {
   const { replicas } = membership;
   const known =
@@ -230,16 +245,17 @@ function register(
       : replicas.find((replica) => replica.id === id);
   if (known === undefined)
     return id === undefined
-      ? addLearner(membership, { directory, address, ...(urls && { urls }) })
+      ? addLearner(membership, { directory, address, ...(urls && { urls }), ...(listing && { listing }) })
       : refused(membership, 'removed');
   const isOther = known.directory !== undefined && known.directory !== directory;
   if (isOther || replicas.some((replica) => replica !== known && replica.directory === directory))
     return refused(membership, 'other-directory');
-  const { urls: _urls, announcedUrls, ...rest } = known;
+  const { urls: _urls, listing: _listing, announcedUrls, ...rest } = known;
   const isKept = announcedUrls !== undefined && outlastsRegistration(announcedUrls, known, address, urls);
   return update(membership, {
     ...{ ...rest, directory, address },
     ...(urls && { urls }),
+    ...(listing && { listing }),
     ...(isKept && { announcedUrls }),
   });
 }
@@ -258,7 +274,7 @@ function outlastsRegistration(
 }
 
 /** Never a founder, which may have voted before it has registered (R19). */
-const announcedAt = (membership: Membership, at: string): RegisteredReplica | undefined =>
+export const announcedAt = (membership: Membership, at: string): RegisteredReplica | undefined =>
   membership.replicas.find(
     (replica) =>
       replica.directory === undefined &&

@@ -5,6 +5,7 @@ export type LogEvent =
   | 'starting'
   | 'listening'
   | 'join-delayed'
+  | 'member-published'
   | 'serving'
   | 'not-serving'
   | 'request-malformed'

@@ -74,6 +74,8 @@ export interface ReplicaConfig extends NodeConfig {
   readonly cluster:
     | ({ readonly kind: 'founder' } & ClusterOptions)
     | { readonly kind: 'joiner'; readonly endpoints: readonly string[]; readonly timeoutMs: number };
+  /** Whether a new directory may join only at an address that an operator has added. */
+  readonly needsReservation?: boolean;
   /** The address at which the other replicas reach this one. */
   readonly peerAddress: Address;
   readonly advertise: Address | undefined;

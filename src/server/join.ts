@@ -7,7 +7,7 @@ import {
   joinRequestToWire,
   type JoinRequest,
 } from '../replica/membership/join-wire.js';
-import type { JoinedCluster } from '../replica/membership/operations.js';
+import type { JoinedCluster, JoinTerms } from '../replica/membership/operations.js';
 import type { Replica } from '../replica/replica.js';
 import type { Incarnation } from '../replicated-log/ids.js';
 import { addressOfUrl, schemeOfUrl } from '../replicated-log/peer-urls.js';
@@ -30,7 +30,7 @@ export class JoinError extends Error {
   }
 }
 
-export interface JoinOptions {
+export interface JoinOptions extends JoinTerms {
   /** Addresses of members, for the other replicas or for clients, or their peer URLs. */
   readonly endpoints: readonly string[];
   /** The address of the new replica for the others. */
@@ -57,9 +57,9 @@ const searchIntervalMs = 1000;
  * @throws JoinError, DirectoryMismatch, RemovedFromCluster
  */
 export async function joinCluster(options: JoinOptions): Promise<JoinedCluster> {
-  const { endpoints, directory, found, timeoutMs, logger } = options;
+  const { endpoints, directory, found, timeoutMs, logger, needsReservation, listing } = options;
   const address = formatAddress(options.address);
-  const request: JoinRequest = { directory, address, joined: found };
+  const request: JoinRequest = { directory, address, joined: found, needsReservation, listing };
   const deadlineMs = realClock.now() + timeoutMs;
   let warningMs = realClock.now() + warningIntervalMs;
   let refusedSinceMs: number | undefined;

@@ -132,14 +132,15 @@ function storageFor(
   { monitoring, tls }: Node,
   onDiskFailure: (error: unknown) => void,
 ): Promise<ReplicaStorage | JoinedStorage> {
-  const { cluster, peerAddress: address } = config;
+  const { cluster, peerAddress: address, needsReservation } = config;
   const access = { ...config, trace: monitoring.onStorageEvent, onDiskFailure };
   if (cluster.kind === 'founder') return openStorage({ ...access, ...cluster });
   const { endpoints, timeoutMs } = cluster;
   const joining = { endpoints, timeoutMs, address, tls: tls.toPeerWith, logger: config.logger };
+  const listing = config.listings?.get(formatAddress(address));
   return openJoinedStorage({
     ...access,
-    join: (directory, found) => joinCluster({ ...joining, directory, found }),
+    join: (directory, found) => joinCluster({ ...joining, directory, found, needsReservation, listing }),
   });
 }
 

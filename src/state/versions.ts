@@ -31,6 +31,8 @@ export interface StateVersion {
   readonly hasOrigins: boolean;
   /** A member can have several peer URLs, each with its scheme. */
   readonly hasPeerUrls: boolean;
+  /** A member registers its name and its client URLs. */
+  readonly hasListings: boolean;
   /** As a write is, a renewal of leases is rejected if permissions have changed since it was checked. */
   readonly fencesRenewals: boolean;
   /** A compaction also drops the changes of its own revision if they have replaced many values. */
@@ -85,6 +87,7 @@ const initial: StateVersion = {
   hasMemberDirectory: false,
   dropsLargeCompactedRevisions: false,
   hasPeerUrls: false,
+  hasListings: false,
   ignoresEmptyPermissionKeys: false,
   hasOrigins: false,
   fencesRenewals: false,
@@ -196,6 +199,7 @@ const withBoundedSlots: StateVersion = {
 const withQuotaHeadroom: StateVersion = {
   ...withBoundedSlots,
   number: 16,
+  hasListings: true,
   hasQuotaHeadroom: true,
 };
 

@@ -90,6 +90,14 @@ export const referenceMembershipHash = ({ nextId, epochs, replicas, replaceAfter
       ...[directory, address].flatMap((text) => [...units(text), ...number(text.length)]),
     ]),
     ...replicas.flatMap(({ id, becomesVoter }) => (becomesVoter ? [...units('voter'), ...number(id)] : [])),
+    ...replicas.flatMap(({ id, listing }) =>
+      (listing ? [listing.name, ...listing.clientUrls] : []).flatMap((text) => [
+        ...units('listing'),
+        ...number(id),
+        ...units(text),
+        ...number(text.length),
+      ]),
+    ),
     ...(replaceAfterMs === undefined ? [] : [...units('replace'), ...number(replaceAfterMs)]),
   ])
     .map((value) => hex(value, 8))

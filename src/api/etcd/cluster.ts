@@ -43,7 +43,7 @@ export class ClusterApi {
   constructor(
     private readonly backend: Pick<
       ServiceBackend,
-      'identity' | 'view' | 'status' | 'memberOperations' | 'helloProtocol'
+      'identity' | 'view' | 'status' | 'memberOperations' | 'helloProtocol' | 'membership'
     >,
     private readonly schemes: UrlSchemes,
     private readonly listings?: MemberSettings['listings'],
@@ -167,12 +167,13 @@ export class ClusterApi {
     const { clusterId, peers, voters } = this.backend.status();
     return peers.map(({ id, address, peerAddress, peerUrls = [peerAddress] }) => {
       const listed = [peerAddress, ...peerUrls].map((url) => this.listings?.get(addressOfUrl(url)));
-      const listing = this.backend.helloProtocol?.lastHello(id)?.listing ?? listed.find(Boolean);
+      const stored = this.backend.membership?.replicas.find((replica) => replica.id === id)?.listing;
+      const listing = this.backend.helloProtocol?.lastHello(id)?.listing ?? stored ?? listed.find(Boolean);
       const { name = `replica-${id}`, clientUrls = [] } = listing ?? {};
       return {
         ID: memberNumber(clusterId, id),
         // Clients take a member without a name for one that has not started yet.
-        name: address === undefined && isLearner(voters, id) ? '' : name,
+        name: address === undefined && stored === undefined && isLearner(voters, id) ? '' : name,
         peerURLs: sortedUrls(peerUrls.map((url) => this.#dialled(url))),
         clientURLs:
           address === undefined || clientUrls.length > 0

@@ -240,6 +240,7 @@ export async function configOf(settings: Settings): Promise<ReplicaConfig> {
     ...config,
     settings: { ...config.settings, peerUrls: peerUrlsOf(settings, [peer, ...peers], found === undefined) },
     layout: 'etcd',
+    needsReservation: true,
     isForced: settings.isOn('force-new-cluster'),
     isFirstListenerPlain: !client.hasTls,
     furtherListeners: [...further, ...listeners('peers', peers)],

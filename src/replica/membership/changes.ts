@@ -4,6 +4,7 @@ import {
   isSettled,
   latestEpoch,
   type MemberCommand,
+  type MemberListing,
   type Membership,
 } from '../../replicated-log/membership.js';
 import type { PeerRegistry } from '../../replicated-log/peer-registry.js';
@@ -24,6 +25,8 @@ export interface MembershipChangesOptions {
   };
   /** Undefined if this replica has only an address, and as long as the state cannot hold URLs (R14). */
   readonly peerUrls?: () => PeerUrlSettings | undefined;
+  /** Undefined if this replica has no name, and as long as the state cannot hold one (R14). */
+  readonly listing?: () => MemberListing | undefined;
   readonly log: Pick<ReplicatedLog<unknown>, 'applied' | 'fillThrough'>;
   /** Emits after each applied slot. Slots that change nothing of the members can be left out while `isIdle` is true. */
   readonly stateChanged: Listeners<[]>;
@@ -119,6 +122,7 @@ export class MembershipChanges {
       registry.incarnation,
       registry.addressOf(registry.me),
       this.#options.peerUrls?.(),
+      this.#options.listing?.(),
     );
     if (registration !== undefined) return registration;
     if (isSettled(membership)) return undefined;
@@ -140,10 +144,14 @@ function registrationOf(
   directory: Incarnation,
   address: string,
   peerUrls: PeerUrlSettings | undefined,
+  listing: MemberListing | undefined,
 ): MemberCommand | undefined {
   const own = replicas.find((replica) => replica.id === id);
   if (own === undefined) return undefined;
   const urls = peerUrls && ownUrls(peerUrls, own.urls ?? [address]);
   const isRegistered = own.directory === directory && own.address === address && areSameUrls(own.urls, urls);
-  return isRegistered ? undefined : { kind: 'register', id, directory, address, ...(urls && { urls }) };
+  const isListed =
+    own.listing?.name === listing?.name && areSameUrls(own.listing?.clientUrls, listing?.clientUrls);
+  if (isRegistered && isListed) return undefined;
+  return { kind: 'register', id, directory, address, ...(urls && { urls }), ...(listing && { listing }) };
 }

@@ -5,6 +5,7 @@ import type {
   Member as MemberMessage,
 } from '../../../gen/synod/peer/v1/peer.js';
 import { incarnation, replicaId } from '../../replicated-log/ids.js';
+import { listingProblem } from '../../replicated-log/membership-check.js';
 import type { Member } from '../../replicated-log/peer-registry.js';
 import { headerFromWire, headerToWire, optionalSlot } from '../../replicated-log/wire.js';
 import { formatAddress, parseAddress } from '../../rpc/address.js';
@@ -90,12 +91,11 @@ function proposalFromWire({
   };
 }
 
-const listingLimit = 4096;
-
 /** @throws RangeError if it is too long for a Hello */
 export function checkedListing({ name, clientUrls }: MemberListing): MemberListing {
-  if ([name, ...clientUrls].join().length <= listingLimit) return { name, clientUrls };
-  throw new RangeError(`the name and the client URLs of a member exceed ${listingLimit} characters`);
+  const problem = listingProblem({ name, clientUrls });
+  if (problem !== undefined) throw new RangeError(problem);
+  return { name, clientUrls };
 }
 
 function helloFromWire(message: HelloMessage | undefined): Hello {

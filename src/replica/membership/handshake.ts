@@ -2,6 +2,7 @@ import { describeSessionParameters, type RequestLimits, type SessionParameters }
 import { groupId, type Envelope } from '../../replicated-log/header.js';
 import type { Incarnation, ReplicaId, Slot } from '../../replicated-log/ids.js';
 import type { LogPosition } from '../../replicated-log/log-position.js';
+import type { MemberListing } from '../../replicated-log/membership.js';
 import type { Member, PeerRegistry } from '../../replicated-log/peer-registry.js';
 import type { Call } from '../../rpc/call.js';
 import { describeCallError } from '../../rpc/describe-error.js';
@@ -46,11 +47,7 @@ export interface LimitsProposal {
   readonly requests?: RequestLimits | undefined;
 }
 
-/** How a replica appears in the member list of the etcd API. */
-export interface MemberListing {
-  readonly name: string;
-  readonly clientUrls: readonly string[];
-}
+export type { MemberListing };
 
 /** The sender leads in this round, and asks the successor to take over. */
 export interface HandoverRequest {

@@ -5,11 +5,11 @@ import type {
 import { isSupportedVersion, stateVersions } from '../../state/versions.js';
 import { incarnation, replicaId, type Incarnation } from '../../replicated-log/ids.js';
 import { isWildcard, parseAddress } from '../../rpc/address.js';
-import { addressFromWire, memberFromWire, memberToWire } from './handshake-wire.js';
-import type { JoinedCluster, JoinedDirectory } from './operations.js';
+import { addressFromWire, checkedListing, memberFromWire, memberToWire } from './handshake-wire.js';
+import type { JoinedCluster, JoinedDirectory, JoinTerms } from './operations.js';
 
 /** A replica that asks a member for what it needs to take part. */
-export interface JoinRequest {
+export interface JoinRequest extends JoinTerms {
   readonly directory: Incarnation;
   /** Its address for the other replicas. */
   readonly address: string;
@@ -17,11 +17,20 @@ export interface JoinRequest {
   readonly joined: JoinedDirectory | undefined;
 }
 
-export const joinRequestToWire = ({ directory, address, joined }: JoinRequest): JoinRequestMessage => ({
+export const joinRequestToWire = ({
+  directory,
+  address,
+  joined,
+  needsReservation = false,
+  listing,
+}: JoinRequest): JoinRequestMessage => ({
   incarnation: directory,
   address,
   clusterId: joined?.clusterId ?? '',
   replicaId: joined?.replica,
+  needsReservation,
+  name: listing?.name ?? '',
+  clientUrls: [...(listing?.clientUrls ?? [])],
 });
 
 /** @throws RangeError */
@@ -34,6 +43,8 @@ export function joinRequestFromWire(message: JoinRequestMessage): JoinRequest {
     directory: incarnation(message.incarnation),
     address,
     joined: id === undefined ? undefined : { replica: replicaId(id), clusterId },
+    needsReservation: message.needsReservation,
+    listing: message.name === '' ? undefined : checkedListing(message),
   };
 }
 

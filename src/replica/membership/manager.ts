@@ -77,6 +77,7 @@ export class MembershipManager {
       registry,
       membership: () => state.membership,
       isAvailable: () => state.version.hasMembership,
+      storesListings: () => state.version.hasListings,
       cannotWrite: options.cannotWrite,
       unreachableReason: options.unreachableReason,
       changedAt: () => this.#changedAt,
@@ -92,6 +93,7 @@ export class MembershipManager {
       ...options,
       membership: () => (state.version.hasMembership ? state.membership : undefined),
       peerUrls: () => (state.version.hasPeerUrls ? settings.peerUrls : undefined),
+      listing: () => (state.version.hasListings ? settings.listing : undefined),
       stateChanged: this.#mayNeedStep,
       propose: (command) => propose(command, closing),
     });
@@ -147,11 +149,23 @@ export class MembershipManager {
     return hash.finish().first >>> 0;
   }
 
+  #logListing(membership: Membership): void {
+    const { registry, settings } = this.#options;
+    const nameIn = (members: Membership | undefined) =>
+      members?.replicas.find(({ id }) => id === registry.me)?.listing?.name;
+    const name = nameIn(membership);
+    if (name === undefined || name === nameIn(this.#followed)) return;
+    settings.logger.info('member-published', 'the cluster has stored the name of this member', {
+      member: name,
+    });
+  }
+
   /** A new replica keeps to the members that it was given, until it has applied its own registration. */
   #follow(): void {
     const { state, registry, onRemoved } = this.#options;
     const { membership } = state;
     if (membership === this.#followed) return;
+    this.#logListing(membership);
     this.#followed = membership;
     const { me } = registry;
     this.#isLeaving = leavingReplicas(membership).includes(me);

@@ -8,6 +8,7 @@ import {
   neededReplicas,
   type Epoch,
   type MemberCommand,
+  type MemberListing,
   type MemberRefusal,
 } from '../../replicated-log/membership.js';
 import { memberCommandProblem } from '../../replicated-log/membership-check.js';
@@ -17,6 +18,7 @@ import type { CancelSignal } from '../../runtime/cancellation.js';
 import { invalidArgument, logCallError, wrongCluster } from '../call-errors.js';
 import { Completion, type CompletionOptions } from './completion.js';
 import type { ClusterIdentity } from './handshake.js';
+import { missingReservation, reservedId } from './reservations.js';
 
 /** What a replica needs to take part in a cluster that it has joined. */
 export interface JoinedCluster extends Omit<ClusterIdentity, 'members'> {
@@ -39,6 +41,7 @@ export interface VoterChange {
 export interface MemberOperationsOptions extends CompletionOptions {
   /** Whether all members can apply the commands for the membership (R14). */
   readonly isAvailable: () => boolean;
+  readonly storesListings: () => boolean;
   readonly propose: (command: MemberCommand, signal: CancelSignal) => Promise<Result>;
   readonly readBarrier: (signal: CancelSignal) => Promise<void>;
   readonly identity: Omit<JoinedCluster, 'replica' | 'members'>;
@@ -51,6 +54,13 @@ export interface MemberOperationsOptions extends CompletionOptions {
 export interface JoinedDirectory {
   readonly replica: ReplicaId;
   readonly clusterId: string;
+}
+
+/** What `synod etcd` adds to a request to join. */
+export interface JoinTerms {
+  /** Whether an operator must have added the address before, as in etcd. */
+  readonly needsReservation?: boolean | undefined;
+  readonly listing?: MemberListing | undefined;
 }
 
 const refusalTexts: Record<MemberRefusal, string> = {
@@ -130,11 +140,32 @@ export class MemberOperations {
   }
 
   /** Registers a new directory as a learner. A copy of the call returns the same id. @throws CallError */
-  async join(directory: Incarnation, address: string, signal: CancelSignal): Promise<JoinedCluster> {
-    const { identity, registry } = this.#options;
-    const result = await this.#propose({ kind: 'register', id: undefined, directory, address }, signal);
+  async join(
+    directory: Incarnation,
+    address: string,
+    signal: CancelSignal,
+    terms: JoinTerms = {},
+  ): Promise<JoinedCluster> {
+    const { identity, registry, storesListings } = this.#options;
+    // With the id, the command fails if the reservation is removed or taken meanwhile.
+    const id = terms.needsReservation ? await this.#reservedId(directory, address, signal) : undefined;
+    const listing = storesListings() ? terms.listing : undefined;
+    const result = await this.#propose(
+      { kind: 'register', id, directory, address, ...(listing && { listing }) },
+      signal,
+    );
     if (result.kind !== 'registered') throw new Error(`a registration returned ${result.kind}`);
     return { ...identity, replica: result.id, members: registry.members };
+  }
+
+  /** @throws CallError */
+  async #reservedId(directory: Incarnation, address: string, signal: CancelSignal): Promise<ReplicaId> {
+    const { membership, readBarrier, registry } = this.#options;
+    // Another member may have accepted the reservation a moment ago.
+    await readBarrier(signal).catch(() => Promise.reject(noMajority()));
+    const id = reservedId(membership(), directory, address);
+    if (id === undefined) throw membersRefused(missingReservation(membership(), registry.members, address));
+    return id;
   }
 
   /**

@@ -39,11 +39,11 @@ export function servePeer(
     pendingRenewals.handleQuery(request),
   );
   const handleJoin = async (message: JoinRequest, { signal }: CallContext): Promise<JoinResponse> => {
-    const { directory, address, joined } = checkedJoin(registry, message);
+    const { directory, address, joined, ...terms } = checkedJoin(registry, message);
     // A removed replica must learn of its removal, also if its successor has its address.
     const known = joined && memberOperations.rejoin(joined);
     memberOperations.requireFreeAddress(directory, address);
-    return joinedClusterToWire(known ?? (await memberOperations.join(directory, address, signal)));
+    return joinedClusterToWire(known ?? (await memberOperations.join(directory, address, signal, terms)));
   };
   serveUnary(server, join, handleJoin, countMalformed(registry));
 }

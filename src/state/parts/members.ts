@@ -2,10 +2,12 @@ import type { Opening } from '../../../gen/synod/snapshot/v1/snapshot.js';
 import { replicaId, incarnation } from '../../replicated-log/ids.js';
 import { memberCommandProblem } from '../../replicated-log/membership-check.js';
 import {
+  withoutListing,
   withoutUrls,
   applyMemberCommand,
   foundedBy,
   type MemberCommand,
+  type MemberListing,
   type Membership,
 } from '../../replicated-log/membership.js';
 import { Hasher, type Hash64 } from '../../runtime/hash.js';
@@ -19,7 +21,8 @@ const rule: Rule<MemberCommand> = {
   apply({ state, slot }, command) {
     const { version, options } = state;
     if (!version.hasMembership) return { kind: 'members-refused', refusal: 'not-available' };
-    const known = version.hasPeerUrls ? command : withoutUrls(command);
+    const listed = version.hasListings ? command : withoutListing(command);
+    const known = version.hasPeerUrls ? listed : withoutUrls(listed);
     const { membership, result } = applyMemberCommand(
       state.membership,
       slot,
@@ -44,11 +47,19 @@ export const membersPart: Part<MemberCommand['kind']> = {
 
 export const changesMembers = ({ kind }: Command): boolean => kind in membersPart.rules;
 
+const listingToWire = (listing: MemberListing | undefined) => ({
+  name: listing?.name ?? '',
+  clientUrls: [...(listing?.clientUrls ?? [])],
+});
+
 function toWire(command: MemberCommand): WireKind {
   switch (command.kind) {
     case 'register': {
-      const { id, directory, address, urls = [] } = command;
-      return { $case: 'register', value: { replicaId: id, directory, address, urls: [...urls] } };
+      const { id, directory, address, urls = [], listing } = command;
+      return {
+        $case: 'register',
+        value: { replicaId: id, directory, address, urls: [...urls], ...listingToWire(listing) },
+      };
     }
     case 'announce': {
       const { id, address, urls = [], becomesVoter } = command;
@@ -68,13 +79,14 @@ function toWire(command: MemberCommand): WireKind {
 function fromWire(kind: WireKind): MemberCommand | undefined {
   switch (kind?.$case) {
     case 'register': {
-      const { replicaId: id, directory, address, urls } = kind.value;
+      const { replicaId: id, directory, address, urls, name, clientUrls } = kind.value;
       return {
         kind: 'register',
         id: id === undefined ? undefined : replicaId(id),
         directory: incarnation(directory),
         address,
         ...(urls.length > 0 && { urls }),
+        ...(name !== '' && { listing: { name, clientUrls } }),
       };
     }
     case 'announce': {
@@ -114,6 +126,9 @@ export function hashMembership({ epochs, replicas, nextId, replaceAfterMs }: Mem
     for (const url of urls) hash.text('url').number(id).text(url).number(url.length);
     for (const url of announcedUrls) hash.text('announced').number(id).text(url).number(url.length);
   }
+  for (const { id, listing } of replicas)
+    for (const text of listing === undefined ? [] : [listing.name, ...listing.clientUrls])
+      hash.text('listing').number(id).text(text).number(text.length);
   if (replaceAfterMs !== undefined) hash.text('replace').number(replaceAfterMs);
   return hash.finish();
 }
@@ -132,13 +147,14 @@ export function membershipToWire(
     membership: {
       epochs: epochs.map(({ voters, ...epoch }) => ({ ...epoch, voters: [...voters] })),
       replicas: replicas.map(
-        ({ id, directory = '', address, urls = [], announcedUrls = [], becomesVoter = false }) => ({
+        ({ id, directory = '', address, urls = [], announcedUrls = [], becomesVoter = false, listing }) => ({
           id,
           directory,
           address,
           urls: [...urls],
           announcedUrls: [...announcedUrls],
           becomesVoter,
+          ...listingToWire(listing),
         }),
       ),
       lastId: nextId - 1,
@@ -153,14 +169,17 @@ export function membershipFromWire({ members, membership }: Message): Membership
   const { epochs, replicas, lastId, replaceAfterMs } = membership;
   return {
     epochs: epochs.map(({ voters, ...epoch }) => ({ ...epoch, voters: voters.map(replicaId) })),
-    replicas: replicas.map(({ id, directory, address, urls, announcedUrls, becomesVoter }) => ({
-      id: replicaId(id),
-      directory: directory === '' ? undefined : incarnation(directory),
-      address,
-      ...(urls.length > 0 && { urls }),
-      ...(announcedUrls.length > 0 && { announcedUrls }),
-      ...(becomesVoter && { becomesVoter }),
-    })),
+    replicas: replicas.map(
+      ({ id, directory, address, urls, announcedUrls, becomesVoter, name, clientUrls }) => ({
+        id: replicaId(id),
+        directory: directory === '' ? undefined : incarnation(directory),
+        address,
+        ...(urls.length > 0 && { urls }),
+        ...(announcedUrls.length > 0 && { announcedUrls }),
+        ...(becomesVoter && { becomesVoter }),
+        ...(name !== '' && { listing: { name, clientUrls } }),
+      }),
+    ),
     nextId: lastId + 1,
     ...(replaceAfterMs > 0 && { replaceAfterMs }),
   };

@@ -224,6 +224,9 @@ export interface RegisterOperation {
   address: string;
   /** All peer URLs, if the replica has any. Ignored before state version 10. */
   urls: string[];
+  /** For the member list of the etcd API. Ignored before state version 16. */
+  name: string;
+  clientUrls: string[];
 }
 
 /** ChangeMembersOperation promotes learners, and removes voters or learners. */
@@ -1545,7 +1548,7 @@ export const ExpireLeaseOperation: MessageFns<ExpireLeaseOperation> = {
 };
 
 function createBaseRegisterOperation(): RegisterOperation {
-  return { replicaId: undefined, directory: "", address: "", urls: [] };
+  return { replicaId: undefined, directory: "", address: "", urls: [], name: "", clientUrls: [] };
 }
 
 export const RegisterOperation: MessageFns<RegisterOperation> = {
@@ -1561,6 +1564,12 @@ export const RegisterOperation: MessageFns<RegisterOperation> = {
     }
     for (const v of message.urls) {
       writer.uint32(34).string(v!);
+    }
+    if (message.name !== "") {
+      writer.uint32(42).string(message.name);
+    }
+    for (const v of message.clientUrls) {
+      writer.uint32(50).string(v!);
     }
     return writer;
   },
@@ -1608,6 +1617,22 @@ export const RegisterOperation: MessageFns<RegisterOperation> = {
             }
 
             message.urls.push(reader.string());
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.clientUrls.push(reader.string());
             continue;
           }
         }

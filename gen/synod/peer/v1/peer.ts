@@ -48,7 +48,14 @@ export interface JoinRequest {
   address: string;
   /** Set if the directory has joined before: its cluster and its id there. */
   clusterId: string;
-  replicaId?: number | undefined;
+  replicaId?:
+    | number
+    | undefined;
+  /** A new directory is rejected unless an operator has reserved an id for its address. */
+  needsReservation: boolean;
+  /** How the replica appears in the member list of the etcd API; empty for the defaults. */
+  name: string;
+  clientUrls: string[];
 }
 
 /** JoinResponse contains what a replica needs to take part in the cluster. */
@@ -436,7 +443,15 @@ export const FindRenewalsResponse: MessageFns<FindRenewalsResponse> = {
 };
 
 function createBaseJoinRequest(): JoinRequest {
-  return { incarnation: "", address: "", clusterId: "", replicaId: undefined };
+  return {
+    incarnation: "",
+    address: "",
+    clusterId: "",
+    replicaId: undefined,
+    needsReservation: false,
+    name: "",
+    clientUrls: [],
+  };
 }
 
 export const JoinRequest: MessageFns<JoinRequest> = {
@@ -452,6 +467,15 @@ export const JoinRequest: MessageFns<JoinRequest> = {
     }
     if (message.replicaId !== undefined) {
       writer.uint32(32).uint64(message.replicaId);
+    }
+    if (message.needsReservation !== false) {
+      writer.uint32(40).bool(message.needsReservation);
+    }
+    if (message.name !== "") {
+      writer.uint32(50).string(message.name);
+    }
+    for (const v of message.clientUrls) {
+      writer.uint32(58).string(v!);
     }
     return writer;
   },
@@ -499,6 +523,30 @@ export const JoinRequest: MessageFns<JoinRequest> = {
             }
 
             message.replicaId = longToNumber(reader.uint64());
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.needsReservation = reader.bool();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.clientUrls.push(reader.string());
             continue;
           }
         }

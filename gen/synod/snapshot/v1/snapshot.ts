@@ -166,6 +166,9 @@ export interface Replica {
   urls: string[];
   /** The peer URLs that an operator has given it, which take precedence. */
   announcedUrls: string[];
+  /** For the member list of the etcd API. Empty before state version 16. */
+  name: string;
+  clientUrls: string[];
 }
 
 /** StoreRevisions contains the counters of the versioned store. */
@@ -1152,7 +1155,16 @@ export const Epoch: MessageFns<Epoch> = {
 };
 
 function createBaseReplica(): Replica {
-  return { id: 0, directory: "", address: "", becomesVoter: false, urls: [], announcedUrls: [] };
+  return {
+    id: 0,
+    directory: "",
+    address: "",
+    becomesVoter: false,
+    urls: [],
+    announcedUrls: [],
+    name: "",
+    clientUrls: [],
+  };
 }
 
 export const Replica: MessageFns<Replica> = {
@@ -1174,6 +1186,12 @@ export const Replica: MessageFns<Replica> = {
     }
     for (const v of message.announcedUrls) {
       writer.uint32(50).string(v!);
+    }
+    if (message.name !== "") {
+      writer.uint32(58).string(message.name);
+    }
+    for (const v of message.clientUrls) {
+      writer.uint32(66).string(v!);
     }
     return writer;
   },
@@ -1237,6 +1255,22 @@ export const Replica: MessageFns<Replica> = {
             }
 
             message.announcedUrls.push(reader.string());
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.clientUrls.push(reader.string());
             continue;
           }
         }
