@@ -31,6 +31,18 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 20m
         exp_samples: []
+  - name: two voters
+    interval: 1m
+    input_series:
+      - series: 'synod_voters{job="synod"}'
+        values: '2x20'
+      - series: 'synod_voters_in_contact{job="synod"}'
+        values: '2x20'
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="SynodTwoVoters"}', value: 1 }
   - name: no replica answers
     interval: 1m
     input_series:

@@ -18,6 +18,13 @@ groups:
         annotations:
           summary: 'One more failure will make {{ $labels.job }} unavailable.'
           description: Start the missing replica, or replace it with synod member replace.
+      - alert: SynodTwoVoters
+        expr: max by (job) (synod_voters) == 2
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.job }} has only two voters, so the failure of either one will make it unavailable.'
+          description: Run synod member list. Promote a learner with synod member add or etcdctl member promote, or add a third member.
       - alert: SynodReplicaDown
         expr: up{job=~"synod.*"} == 0
         for: 2m

@@ -161,6 +161,11 @@ describe('The shipped alerts, with Prometheus and real causes', function () {
     },
   );
 
+  fires(['TwoVoters'], 'one of three voters is removed', async () => {
+    const members = await startCluster(3);
+    return { clusters: [members], cause: () => synod(members[0], 'member remove 3') };
+  });
+
   fires(['NotServing', 'ReplicaNotServing'], 'the majority is lost', async () => {
     const members = await startCluster(2);
     return { clusters: [members], cause: () => members[0].command.kill('SIGKILL') };
