@@ -23,6 +23,7 @@ const votingOnly = new Map([
   ['groups', 'it has no shards; omit the flag'],
   ['dataDir', 'it keeps all state in memory; omit the flag'],
   ['rebuild', 'it has no data directory to rebuild; omit the flag'],
+  ['keepCluster', 'the view service identifies the cluster; omit the flag'],
   ['holdStateVersion', 'it never raises its state version; omit the flag'],
   ['keepHistory', 'it keeps no history; omit the flag'],
   ['autoCompactionRetention', 'it keeps no history; omit the flag'],

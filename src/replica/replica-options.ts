@@ -40,6 +40,10 @@ export interface ReplicaSettings {
   readonly initialStateVersion?: number;
   /** Keeps the cluster at its current state version, so that older software can still run it. Default false. */
   readonly holdStateVersion?: boolean;
+  /** Former peers do not stop a lone founder (R27). Default false. */
+  readonly keepCluster?: boolean;
+  /** At its first start, a lone founder waits for calls of former peers before it serves. Default false. */
+  readonly listensFirst?: boolean;
   /** Without it, the replica proposes no limits. */
   readonly proposedLimits?: LimitsProposal | undefined;
   readonly listing?: MemberListing | undefined;

@@ -32,10 +32,12 @@ import { maintainLimits, requestLimitsOf } from './limits.js';
 import { RemovedFromCluster, VotingAdmission } from './membership/admission.js';
 import { HelloProtocol, type Hello } from './membership/handshake.js';
 import { linksToMembers } from './membership/links.js';
+import { checkFounding, LoneFounder } from './membership/lone-founder.js';
 import { engineJournal, MembershipStore } from './membership/membership-store.js';
 import { MembershipManager } from './membership/manager.js';
 import type { MemberOperations } from './membership/operations.js';
 import { initialStateVersionOf, maximumStateVersionOf, ownHello } from './membership/own-hello.js';
+import { isReserved } from './membership/reservations.js';
 import { raiseStateVersion } from './membership/state-version.js';
 import { newState, registryOf, spareHeapBytes } from './opening.js';
 import { PendingRenewals } from './pending-renewals.js';
@@ -82,6 +84,7 @@ export class Replica<Opened extends Engine = Engine> {
   readonly handover: Handover;
   readonly group: LocalGroup;
   readonly diskHealth: DiskHealth;
+  readonly loneFounder: LoneFounder;
   /** A problem for the status that does not keep the replica from serving; empty if there is none. */
   warning = (): string => '';
   readonly #settings: ReplicaSettings;
@@ -103,12 +106,13 @@ export class Replica<Opened extends Engine = Engine> {
 
   /**
    * Recovers a replica from its data directory. The replica sends no messages before `start`.
-   * @throws StorageDamage
+   * @throws StorageDamage, DirectoryMismatch
    */
   static async open<Link extends object, Recovered extends RecoveredEngine, Opened extends Engine>(
     options: ReplicaOptions<Link, Recovered, Opened>,
   ): Promise<Replica<Opened>> {
     const { engine, directory, rebuild, knownMembers = options.members, clock } = options;
+    if (directory?.founding !== undefined) await checkFounding(options);
     const divergenceDetector = new DivergenceDetector({
       me: options.me,
       epochs: {
@@ -234,13 +238,25 @@ export class Replica<Opened extends Engine = Engine> {
       peerTimeoutMs: 2 * settings.helloIntervalMs,
       onFailure: this.fail,
     });
+    const isConfirmed = hasJoined(settings) || membershipStore?.isConfirmed === true;
+    this.loneFounder = new LoneFounder({
+      settings,
+      registry,
+      hasVoted: isConfirmed,
+      closing,
+      onFailure: this.fail,
+    });
     this.#admission = new VotingAdmission({
       registry,
       voteGuard: this.#voteGuard,
-      isConfirmed: hasJoined(settings) || membershipStore?.isConfirmed === true,
+      isConfirmed,
       recoveredLsn: directory?.recovered.lastLsn ?? 0,
       expectsRemoval: () => this.memberOperations.expectsRemoval,
-      recordConfirmation: async () => membershipStore?.recordConfirmation(),
+      isReserved: (peer) => isReserved(state.membership, peer),
+      recordConfirmation: async () => {
+        if (this.loneFounder.isListening) await this.loneFounder.listen();
+        return membershipStore?.recordConfirmation();
+      },
       onSuspended: this.#suspend,
       onFailure: this.fail,
     });
@@ -250,6 +266,7 @@ export class Replica<Opened extends Engine = Engine> {
       ownHello: () => this.#ownHello(),
       recordPeer: async (peer, incarnation) => membershipStore?.recordPeer(peer, incarnation),
       onHello: (peer, hello, askedMs) => this.#onHello(peer, hello, askedMs),
+      onFormerPeer: (peer) => this.loneFounder.onFormerPeer(peer),
       onOutcome: (peer, outcome) => this.#admission.onHelloOutcome(peer, outcome, hasJoined(settings)),
     });
   }
@@ -343,6 +360,7 @@ export class Replica<Opened extends Engine = Engine> {
 
   get hasState(): boolean {
     return (this.#hasState ||=
+      !this.loneFounder.isListening &&
       (this.#state.applied ?? -1) >= (this.#missingThrough ?? -1) &&
       (!hasJoined(this.#settings) || hasRegistered(this.#state.membership, this.registry.me)));
   }
@@ -491,6 +509,7 @@ export class Replica<Opened extends Engine = Engine> {
   #unavailableReason(): string {
     const { directory } = this.#settings;
     if (this.#isSuspended) return this.#admission.unavailableReason;
+    if (this.loneFounder.isListening) return 'not voting yet: listening for members of an existing cluster';
     if (this.diskHealth.isHanging) return this.diskHealth.trouble;
     if (directory?.log.hasSpace === false)
       return 'the disk is full: writes are rejected until space is freed';

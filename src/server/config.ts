@@ -6,7 +6,7 @@ import type { ReplicaSettings } from '../replica/replica-options.js';
 import { defaultLogLimits } from '../replica/snapshots/compactor.js';
 import { fittingStateMemoryBytes } from './scratch-state.js';
 import { replicaId } from '../replicated-log/ids.js';
-import { formatAddress, isHttpUrl, parseAddress, type Address } from '../rpc/address.js';
+import { formatAddress, isHttpUrl, isLoopback, parseAddress, type Address } from '../rpc/address.js';
 import { silentLogger, type Logger } from '../runtime/logger.js';
 import {
   defaultRequestLimits,
@@ -89,6 +89,8 @@ export interface ReplicaConfig extends NodeConfig {
     | 'helloIntervalMs'
     | 'electionTimeoutMs'
     | 'rebuild'
+    | 'keepCluster'
+    | 'listensFirst'
     | 'holdStateVersion'
     | 'peerUrls'
     | 'reads'
@@ -195,6 +197,9 @@ export function replicaConfig(
         options.electionTimeoutMs ?? defaultElectionTimeoutMs,
       ),
       rebuild: options.rebuild ?? false,
+      keepCluster: options.keepCluster ?? false,
+      // Tests and development start many lone replicas, and should not wait.
+      listensFirst: !isLoopback(peerAddress),
       holdStateVersion: options.holdStateVersion ?? false,
       reads: options.reads ?? 'barrier',
       stateMemoryBytes: checkPositive(

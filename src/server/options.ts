@@ -94,6 +94,11 @@ interface ReplicaProcessOptions extends NodeOptions, LoginOptions {
   /** Keep the votes, discard the state and fetch it from a peer; needed if the state has diverged. Default false. */
   readonly rebuild?: boolean;
   /**
+   * Keeps the cluster that this replica began alone and without data, although former peers know the replica with another data directory.
+   * The directory remembers it. Default false.
+   */
+  readonly keepCluster?: boolean;
+  /**
    * Keeps the cluster at its current state version while this replica is a member, so that an upgrade can be undone. Features of later state
    * versions stay unavailable. Default false.
    */

@@ -11,6 +11,7 @@ import { Backups } from '../backup/schedule.js';
 import { replicaConfig, type ReplicaConfig } from './config.js';
 import { withKnownAddresses } from './deprecated/single-address.js';
 import { engineNamed } from './engines.js';
+import { warnOfMissingFounders } from './founders.js';
 import { joinCluster, searchMembers } from './join.js';
 import { moveWhenRaised } from './member-move.js';
 import { OptionsError } from './members.js';
@@ -108,6 +109,8 @@ export async function runReplica(config: ReplicaConfig): Promise<VotingReplica> 
       },
     });
     replica.start();
+    await replica.loneFounder.listen();
+    if (cluster.kind === 'founder') void warnOfMissingFounders(replica, logger, closing.signal);
     moving = storage.files && moveWhenRaised(storage.files, replica, logger, closing.signal);
     node.monitoring.backups = config.backups && new Backups(config.backups, replica, logger);
     replica.warning = () => node.monitoring.backups?.trouble ?? '';

@@ -136,6 +136,7 @@ function tuningOf(settings: Settings): Given<Omit<JoinClusterOptions, 'join' | '
     keepHistory: true,
     holdStateVersion: settings.isOn('hold-state-version'),
     rebuild: settings.isOn('rebuild'),
+    keepCluster: settings.isOn('keep-cluster') || settings.isOn('force-new-cluster'),
     backups: backupsOf(settings),
   };
 }

@@ -7,6 +7,7 @@ import { statusOf, type DatabaseStatus } from '../../etcd-data/status.js';
 import { checkInterruption, describeSystemError } from '../../runtime/errors.js';
 import { defaultEngine, version as synodVersion } from '../../server/defaults.js';
 import { excludeEtcd } from '../../nodejs/directory.js';
+import { foundersAdvice } from '../../server/founders.js';
 import { newMemberDirectory } from '../../server/layout.js';
 import { restoreSnapshot, type RestoreOptions } from '../../backup/restore/restore.js';
 import { exitCodes, storageFailure, wrongUsage, type ExitCode } from '../errors.js';
@@ -73,6 +74,8 @@ export async function restoreCommand(
   if (restored === undefined) return reportInterruption(terminal);
   await excludeEtcd(options.dataDirectory);
   terminal.note(`restored ${restored.keys} keys at revision ${restored.revision} to ${dataDirectory}`);
+  const advice = foundersAdvice(peers.length);
+  if (advice !== undefined) terminal.note(advice);
   return exitCodes.done;
 }
 

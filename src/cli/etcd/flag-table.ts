@@ -2,7 +2,7 @@
 
 const words = (text: string): ReadonlySet<string> => new Set(text.trim().split(/\s+/));
 
-/** Those of backups and of the state version are Synod's own. */
+/** Those of the last line are Synod's own. */
 export const mappedFlags = words(`
   config-file version name data-dir initial-cluster initial-cluster-state initial-cluster-token
   listen-client-urls listen-client-http-urls advertise-client-urls listen-peer-urls
@@ -12,7 +12,7 @@ export const mappedFlags = words(`
   election-timeout watch-progress-notify-interval experimental-watch-progress-notify-interval
   auto-compaction-mode auto-compaction-retention quota-backend-bytes max-request-bytes max-txn-ops
   auth-token auth-token-ttl bcrypt-cost log-level enable-grpc-gateway force-new-cluster
-  backup-dir backup-interval backup-keep backup-archive hold-state-version rebuild`);
+  backup-dir backup-interval backup-keep backup-archive hold-state-version rebuild keep-cluster`);
 
 /** Flags that only tune etcd, or ask for what Synod always does. A name that ends with a dash stands for all that begin with it. */
 const replacements: readonly (readonly [names: string, instead: string])[] = [
@@ -96,7 +96,7 @@ export const refusedFlags: ReadonlyMap<string, string> = new Map([
 
 const switches = words(`
   version client-cert-auth peer-client-cert-auth backup-archive hold-state-version rebuild force-new-cluster auto-tls
-  peer-auto-tls unsafe-no-fsync memory-mlock pre-vote initial-election-tick-advance strict-reconfig-check debug`);
+  peer-auto-tls unsafe-no-fsync memory-mlock pre-vote initial-election-tick-advance strict-reconfig-check debug keep-cluster`);
 
 /** Whether a flag never takes the next argument as its value. */
 export const isSwitch = (name: string): boolean => switches.has(name) || name.startsWith('enable-');

@@ -55,6 +55,7 @@ export interface ServeFlags extends ServerTlsFlags, PeerTlsFlags, RetentionFlags
   readonly dataDir?: string;
   readonly inMemory?: boolean;
   readonly rebuild?: boolean;
+  readonly keepCluster?: boolean;
   readonly holdStateVersion?: boolean;
   readonly quotaBackendBytes?: number;
   readonly maxRequestBytes: number;
@@ -148,6 +149,7 @@ const replicaOptions = (flags: ServeFlags) => ({
   advertise: flags.advertise,
   electionTimeoutMs: flags.electionTimeout,
   rebuild: flags.rebuild,
+  keepCluster: flags.keepCluster,
   holdStateVersion: flags.holdStateVersion,
   quotaBytes: flags.quotaBackendBytes,
   maxRequestBytes: flags.maxRequestBytes,

@@ -239,6 +239,10 @@ export const serveOptions = (): Option[] => [
     'start with a quarantined data directory: keep its votes and fetch the state from peers',
   ).conflicts('inMemory'),
   new Option(
+    '--keep-cluster',
+    'keep the cluster that this replica began alone, although its former peers still have another',
+  ),
+  new Option(
     '--hold-state-version',
     'keep the cluster at its current state version, so that it can be downgraded to the previous release',
   ),

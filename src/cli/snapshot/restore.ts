@@ -5,6 +5,7 @@ import { checkInterruption, Interruption, isDiskFull } from '../../runtime/error
 import { peerAddressOf } from '../../server/addresses.js';
 import { restoreSnapshot, type RestoredSnapshot } from '../../backup/restore/restore.js';
 import { savedGroups } from '../../backup/restore/selection.js';
+import { foundersAdvice } from '../../server/founders.js';
 import { OptionsError, type MemberOption } from '../../server/members.js';
 import { replicaAddresses } from '../dev/command.js';
 import { firstNames, listDirectory, replicaDirectory, writeClusterConfig } from '../dev/directory.js';
@@ -79,6 +80,8 @@ export async function restoreCommand(
   );
   if (flags.json) return exitCodes.done;
   if (archived) for (const note of completionNotes(file, flags, archived)) terminal.note(note);
+  const founders = target.layout === undefined ? foundersAdvice(target.peers.length) : undefined;
+  if (founders !== undefined) terminal.note(founders);
   terminal.note(target.next(clusterId));
   // A replica can have deleted the backup by now. The restore is complete without the advice.
   const groups = await savedGroups(archived ? [archived.moment.file.path] : paths).catch(() => []);

@@ -52,7 +52,7 @@ export interface DirectoryOptions {
 /** An open data directory. Its identity is validated and its log is read. */
 export interface DataDirectory extends Pick<
   DirectoryIdentity,
-  'clusterId' | 'directoryId' | 'initialStateVersion'
+  'clusterId' | 'directoryId' | 'initialStateVersion' | 'founding'
 > {
   readonly disk: WatchedDisk;
   readonly log: WriteAheadLog;
@@ -118,6 +118,7 @@ async function rejectForeignFiles({ disk, initialSnapshot }: DirectoryOptions): 
 /** Writes the identity of a new directory and creates its log. */
 async function initialize(options: WatchedOptions): Promise<DataDirectory> {
   const { disk, random, expected, newClusterId } = options;
+  const isLoneFounder = expected.members.every(({ id }) => id === expected.replica);
   const identity: DirectoryIdentity = {
     phase: options.initialSnapshot === undefined ? 'being-born' : 'being-restored',
     clusterId: expected.clusterId ?? newClusterId,
@@ -127,6 +128,7 @@ async function initialize(options: WatchedOptions): Promise<DataDirectory> {
     engine: expected.engine,
     members: expected.members,
     sessionParameters: expected.sessionParameters,
+    ...(isLoneFounder && options.initialSnapshot === undefined && { founding: 'empty' }),
   };
   await writeChecksummedFile(disk, identityFile, identityDocument(identity));
   const log = await WriteAheadLog.create(logOptions(options, identity));
@@ -155,7 +157,7 @@ async function installInitialState(
 
 async function openedDirectory(
   { disk, trace }: WatchedOptions,
-  { clusterId, directoryId, initialStateVersion }: DirectoryIdentity,
+  { clusterId, directoryId, initialStateVersion, founding }: DirectoryIdentity,
   log: WriteAheadLog,
   recovered: RecoveredLog,
 ): Promise<DataDirectory> {
@@ -169,6 +171,7 @@ async function openedDirectory(
     clusterId,
     directoryId,
     initialStateVersion,
+    founding,
     disk,
     log,
     recovered,

@@ -2,7 +2,7 @@ import { z } from 'zod';
 import { isSupportedVersion, stateVersions } from '../../state/versions.js';
 import { incarnation, replicaId, type Incarnation, type ReplicaId } from '../../replicated-log/ids.js';
 import type { Member } from '../../replicated-log/peer-registry.js';
-import { readChecksummedFile } from '../../storage/checksummed-file.js';
+import { readChecksummedFile, writeChecksummedFile } from '../../storage/checksummed-file.js';
 import type { Disk } from '../../storage/disk.js';
 import { StorageDamage } from '../../storage/errors.js';
 import { identityMismatch, type ClusterIdentity } from '../membership/handshake.js';
@@ -26,7 +26,16 @@ export interface DirectoryIdentity extends ClusterIdentity {
    * `born`: ready.
    */
   readonly phase: 'being-born' | 'being-restored' | 'born';
+  readonly founding?: Founding | undefined;
 }
+
+/**
+ * Only the directory of a lone founder that began without data has this (R27).
+ * - `empty`: it may have taken the place of a lost directory.
+ * - `disputed`: a peer has shown that it did, so the replica does not start.
+ * - `kept`: an operator has chosen this cluster over that of the peers.
+ */
+export type Founding = 'empty' | 'disputed' | 'kept';
 
 const count = z.number().int().nonnegative().max(Number.MAX_SAFE_INTEGER);
 
@@ -37,6 +46,7 @@ const document = z.object({
   replicaId: count,
   directoryId: z.string(),
   initialStateVersion: count.default(1),
+  founding: z.enum(['empty', 'disputed', 'kept']).optional(),
   engine: z.string(),
   members: z.array(z.object({ id: count, address: z.string() })),
   sessionParameters: z.object({
@@ -92,6 +102,13 @@ export function identityFrom(value: unknown): DirectoryIdentity {
 export async function storedIdentity(disk: Disk): Promise<DirectoryIdentity | undefined> {
   const found = await readChecksummedFile(disk, identityFile);
   return found === undefined ? undefined : identityFrom(found);
+}
+
+/** @throws NoSpaceError, StorageFailure, StorageDamage */
+export async function recordFounding(disk: Disk, founding: Founding): Promise<void> {
+  const identity = await storedIdentity(disk);
+  if (identity === undefined) throw new StorageDamage(identityFile, 'it is missing');
+  await writeChecksummedFile(disk, identityFile, identityDocument({ ...identity, founding }));
 }
 
 /** The data directory belongs to another replica or cluster. */

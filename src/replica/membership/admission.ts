@@ -12,7 +12,8 @@ export class UnknownIncarnation extends Error {
   constructor(me: ReplicaId, own: Incarnation, peer: ReplicaId, recorded: string) {
     super(
       `replica ${peer} has recorded a different incarnation of replica ${me} (${recorded}); this one is ${own}. The promises of ` +
-        'the recorded incarnation are lost, so this replica must never vote under its id. To replace it, start a new one with ' +
+        'the recorded incarnation are lost, so this replica must never vote under its id. To replace a member of `synod etcd`, run ' +
+        '`etcdctl member remove` and `etcdctl member add`, and start it empty with the printed settings. Otherwise start a new one with ' +
         `\`synod serve --join\` and an empty data directory, then run \`synod member replace ${me}\``,
     );
     this.name = 'UnknownIncarnation';
@@ -26,7 +27,8 @@ export class RemovedFromCluster extends Error {
   /** @param reason for instance `replica 3 was removed from the cluster in epoch 1` */
   constructor(reason: string) {
     super(
-      `${reason}. Its data directory can be deleted; to rejoin, run \`synod serve --join\` with an empty data directory`,
+      `${reason}. Its data directory can be deleted; to rejoin, run \`synod serve --join\` with an empty data directory, ` +
+        'or `synod etcd` after `etcdctl member add`',
     );
     this.name = 'RemovedFromCluster';
   }
@@ -38,7 +40,10 @@ export class ForeignCluster extends Error {
 
   constructor(me: ReplicaId, refusals: ReadonlyMap<ReplicaId, string>) {
     const [reason] = refusals.values();
-    super(`replicas ${[...refusals.keys()].join(' and ')} rejected replica ${me}: ${reason}`);
+    super(
+      `replicas ${[...refusals.keys()].join(' and ')} rejected replica ${me}: ${reason}. ` +
+        'To join their cluster, start with an empty data directory and --join, or with --initial-cluster-state existing for `synod etcd`',
+    );
     this.name = 'ForeignCluster';
   }
 }
@@ -63,6 +68,8 @@ export interface VotingAdmissionOptions {
   readonly recoveredLsn: number;
   /** Whether a caller waits for the removal of this replica. The report of one peer then suffices. */
   readonly expectsRemoval?: () => boolean;
+  /** Whether no directory has taken the id of a peer yet. Any process may run at its address, so its refusals prove nothing (R27). */
+  readonly isReserved?: (peer: ReplicaId) => boolean;
   /** Persists that a majority of the peers has recorded this incarnation. Voting starts after that. */
   readonly recordConfirmation: () => Promise<void>;
   /**
@@ -132,7 +139,7 @@ export class VotingAdmission {
   /** @param hasJoined whether this replica is no founder: a peer may not have applied its registration yet */
   onHelloOutcome(peer: ReplicaId, outcome: Hello | Error, hasJoined: boolean): void {
     if (!(outcome instanceof Error)) this.onReport(peer, outcome.reportedPeers);
-    else if (outcome instanceof CallError) {
+    else if (outcome instanceof CallError && this.#options.isReserved?.(peer) !== true) {
       const { reason, message } = outcome;
       if (reason === 'CHANGED_INCARNATION') this.onRefused(peer, message);
       if (reason === 'PEER_REFUSED' && !hasJoined) this.onForeign(peer, message);
@@ -162,6 +169,8 @@ export class VotingAdmission {
   onForeign(peer: ReplicaId, reason: string): void {
     const { registry } = this.#options;
     if (this.#confirmed.has(peer) || this.#hasFailed) return;
+    // The cluster does not need a learner, so a stranger at its address must not stop a voter.
+    if (!registry.epochs.current.voters.includes(peer)) return;
     this.#foreign.set(peer, reason);
     if (this.#foreign.size >= majorityOf(registry.peers.length)) {
       this.#fail(new ForeignCluster(registry.me, this.#foreign));

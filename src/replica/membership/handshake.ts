@@ -154,6 +154,8 @@ export interface HelloProtocolOptions {
   readonly recordPeer: (peer: ReplicaId, incarnation: Incarnation) => Promise<void>;
   /** Called for each accepted Hello of a peer, request or response. For a response, `askedMs` is when the request was sent. */
   readonly onHello: (peer: ReplicaId, hello: Hello, askedMs: number | undefined) => void;
+  /** Called for each Hello from a cluster with the same id in which this replica had another directory (R27). */
+  readonly onFormerPeer?: (peer: ReplicaId) => void;
   /** Called with the response or the error of each Hello sent to a peer. */
   readonly onOutcome: (peer: ReplicaId, outcome: Hello | Error) => void;
 }
@@ -242,6 +244,7 @@ export class HelloProtocol {
   /** @throws PeerRefusal */
   async handleHello(request: Envelope<Hello>): Promise<Envelope<Hello>> {
     const { from } = request.header;
+    this.#refuseFormerPeer(request);
     await this.#receive(request, undefined);
     // The peer is reachable, so a pending retry need not wait.
     this.#retryWaits.get(from)?.abort();
@@ -255,6 +258,32 @@ export class HelloProtocol {
       peer.replica === from ? { ...peer, ...registry.logPositionOf(request.header) } : peer,
     );
     return registry.envelope(from, { ...own, reportedPeers });
+  }
+
+  /**
+   * A cluster that is founded or restored a second time has the id of the first, and issues the same ids to its members. Those of the
+   * first must not be taken for them (R27). Founders are left to the admission, which asks a majority (R11).
+   * @throws PeerRefusal
+   */
+  #refuseFormerPeer({ header, body }: Envelope<Hello>): void {
+    const { registry, ownHello, onFormerPeer } = this.#options;
+    const { from, to, configEpoch } = header;
+    if (header.clusterId !== registry.clusterId || header.groupId !== groupId) return;
+    if (registry.peer(from).incarnation === header.incarnation) return;
+    const founders = (this.#firstHello ??= ownHello()).members;
+    if (founders.some(({ id }) => id === from)) return;
+    const own = body.reportedPeers.find(({ replica }) => replica === registry.me);
+    if (own === undefined) {
+      // The sender has removed this replica, and calls its successor. The check of the receiver refuses that.
+      if (to !== registry.me && configEpoch > registry.epochs.current.number) onFormerPeer?.(from);
+      return;
+    }
+    if (own.incarnation === registry.incarnation) return;
+    onFormerPeer?.(from);
+    throw registry.refuse(
+      'unknown-sender',
+      `the sender belongs to a cluster in which replica ${registry.me} has another data directory`,
+    );
   }
 
   /** Ends when the peer is no longer a member. */
