@@ -44,6 +44,8 @@ export interface ReplicaSettings {
   readonly keepCluster?: boolean;
   /** At its first start, a lone founder waits for calls of former peers before it serves. Default false. */
   readonly listensFirst?: boolean;
+  /** See `RegisteredReplica.loneClusterId`. */
+  readonly loneClusterId?: string | undefined;
   /** Without it, the replica proposes no limits. */
   readonly proposedLimits?: LimitsProposal | undefined;
   readonly listing?: MemberListing | undefined;

@@ -13,6 +13,7 @@ const idLimit = 64;
 /** Replicas that run are in contact several times within it. */
 const shortestSilenceMs = 2000;
 
+const derivedIdLimit = 64;
 const listingLimit = 4096;
 
 export const listingProblem = ({ name, clientUrls }: MemberListing): string | undefined =>
@@ -32,7 +33,10 @@ export function memberCommandProblem(command: MemberCommand): string | undefined
       );
       if (wrong !== undefined)
         return `a replica address has ${wrong.length} characters; it must have 1 to ${addressLimit}`;
-      return command.kind === 'register' ? command.listing && listingProblem(command.listing) : undefined;
+      if (command.kind === 'announce') return undefined;
+      if ((command.loneClusterId ?? '').length > derivedIdLimit)
+        return `a derived cluster id has more than ${derivedIdLimit} characters`;
+      return command.listing && listingProblem(command.listing);
     }
     case 'change-members': {
       const count = command.add.length + command.remove.length;

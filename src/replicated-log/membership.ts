@@ -67,6 +67,8 @@ export interface RegisteredReplica {
   /** Set if it was announced as a voter: it is promoted as soon as it has caught up. */
   readonly becomesVoter?: true;
   readonly listing?: MemberListing;
+  /** The id of the cluster that it would found alone with an empty directory, if a restore has given this cluster another (R27). */
+  readonly loneClusterId?: string;
 }
 
 /** The members of a cluster, as part of the replicated state. */
@@ -94,6 +96,7 @@ export type MemberCommand =
       readonly address: string;
       readonly urls?: readonly string[];
       readonly listing?: MemberListing;
+      readonly loneClusterId?: string;
     }
   /** Stores the address at which a replica will start. Without an id, reserves one for the new directory that joins from there. */
   | {
@@ -199,7 +202,7 @@ export function withoutUrls(command: MemberCommand): MemberCommand {
 /** The command as a release without stored names decodes it. */
 export function withoutListing(command: MemberCommand): MemberCommand {
   if (command.kind !== 'register') return command;
-  const { listing: _listing, ...rest } = command;
+  const { listing: _listing, loneClusterId: _loneClusterId, ...rest } = command;
   return rest;
 }
 
@@ -236,7 +239,14 @@ const refused = (membership: Membership, refusal: MemberRefusal): Applied => ({
 
 function register(
   membership: Membership,
-  { id, directory, address, urls, listing }: Extract<MemberCommand, { readonly kind: 'register' }>,
+  {
+    id,
+    directory,
+    address,
+    urls,
+    listing,
+    loneClusterId,
+  }: Extract<MemberCommand, { readonly kind: 'register' }>,
 ): Applied {
   const { replicas } = membership;
   const known =
@@ -250,12 +260,13 @@ function register(
   const isOther = known.directory !== undefined && known.directory !== directory;
   if (isOther || replicas.some((replica) => replica !== known && replica.directory === directory))
     return refused(membership, 'other-directory');
-  const { urls: _urls, listing: _listing, announcedUrls, ...rest } = known;
+  const { urls: _urls, listing: _listing, loneClusterId: _loneClusterId, announcedUrls, ...rest } = known;
   const isKept = announcedUrls !== undefined && outlastsRegistration(announcedUrls, known, address, urls);
   return update(membership, {
     ...{ ...rest, directory, address },
     ...(urls && { urls }),
     ...(listing && { listing }),
+    ...(loneClusterId && { loneClusterId }),
     ...(isKept && { announcedUrls }),
   });
 }

@@ -76,6 +76,8 @@ export interface ReplicaConfig extends NodeConfig {
     | { readonly kind: 'joiner'; readonly endpoints: readonly string[]; readonly timeoutMs: number };
   /** Whether a new directory may join only at an address that an operator has added. */
   readonly needsReservation?: boolean;
+  /** The id of the cluster that `synod etcd` would found with an empty directory, if its flags name no other member. */
+  readonly loneClusterId?: string | undefined;
   /** The address at which the other replicas reach this one. */
   readonly peerAddress: Address;
   readonly advertise: Address | undefined;

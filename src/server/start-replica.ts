@@ -8,7 +8,9 @@ import { formatAddress } from '../rpc/address.js';
 import type { Logger } from '../runtime/logger.js';
 import { reachableAddress } from './addresses.js';
 import { Backups } from '../backup/schedule.js';
+import { derivedClusterId } from './cluster-id.js';
 import { replicaConfig, type ReplicaConfig } from './config.js';
+import { defaultEngine } from './defaults.js';
 import { withKnownAddresses } from './deprecated/single-address.js';
 import { engineNamed } from './engines.js';
 import { warnOfMissingFounders } from './founders.js';
@@ -91,7 +93,9 @@ export async function runReplica(config: ReplicaConfig): Promise<VotingReplica> 
       );
     const diskBytes = await checkStateFiles(storage, config.quotaBytes, logger);
     const engine = engineNamed(storage.engine);
-    const opened = await engine.openReplica(settingsOf(config, node, { ...storage, diskBytes }), (peer) =>
+    const settings = settingsOf(config, node, { ...storage, diskBytes });
+    const loneClusterId = loneClusterIdOf(config, storage);
+    const opened = await engine.openReplica({ ...settings, loneClusterId }, (peer) =>
       node.channels.open(peer),
     );
     replica = opened.replica;
@@ -145,6 +149,19 @@ function storageFor(
     ...access,
     join: (directory, found) => joinCluster({ ...joining, directory, found, needsReservation, listing }),
   });
+}
+
+/** See `RegisteredReplica.loneClusterId`. */
+function loneClusterIdOf(
+  { cluster, loneClusterId }: ReplicaConfig,
+  storage: ReplicaStorage,
+): string | undefined {
+  const derivesId =
+    cluster.kind === 'founder' && cluster.members.length === 1 && cluster.clusterId === undefined;
+  const id = derivesId
+    ? derivedClusterId(cluster.engine ?? defaultEngine, cluster.members, storage.sessionParameters)
+    : loneClusterId;
+  return id === storage.clusterId ? undefined : id;
 }
 
 const settingsOf = (

@@ -31,7 +31,7 @@ export interface StateVersion {
   readonly hasOrigins: boolean;
   /** A member can have several peer URLs, each with its scheme. */
   readonly hasPeerUrls: boolean;
-  /** A member registers its name and its client URLs. */
+  /** A member registers its name, its client URLs, and the cluster that it would found alone. */
   readonly hasListings: boolean;
   /** As a write is, a renewal of leases is rejected if permissions have changed since it was checked. */
   readonly fencesRenewals: boolean;

@@ -172,6 +172,22 @@ describe('Members of synod etcd, after the mistakes of an operator', () => {
     expect((await first.members())[1]).to.include({ name: '' });
   });
 
+  it('stop a wiped first member of a restored cluster, unless it has another token', async () => {
+    const file = join(directory.path, 'backup');
+    await growCluster([first]);
+    await write(first, 'saved');
+    await first.save(file);
+    for (const machine of [first, second]) await machine.restore(file, [first, second]);
+    second.start();
+    await first.configure('new', [first]).start().logs('member-published');
+    await keysAt(second);
+    await first.wipe();
+    await expectRefusal(first.start(), 78, bothRemedies);
+    await first.wipe();
+    await first.start('--initial-cluster-token=other').logs('peer-message-refused');
+    expect(await keysAt(first)).to.deep.equal([]);
+  });
+
   it('say what to do when only two of three restored members run', async () => {
     const file = join(directory.path, 'backup');
     const advice = 'only after all 3 members have started once';

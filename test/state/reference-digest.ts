@@ -98,6 +98,9 @@ export const referenceMembershipHash = ({ nextId, epochs, replicas, replaceAfter
         ...number(text.length),
       ]),
     ),
+    ...replicas.flatMap(({ id, loneClusterId }) =>
+      loneClusterId ? [...units('lone'), ...number(id), ...units(loneClusterId)] : [],
+    ),
     ...(replaceAfterMs === undefined ? [] : [...units('replace'), ...number(replaceAfterMs)]),
   ])
     .map((value) => hex(value, 8))

@@ -15,6 +15,7 @@ export const memberCommands: fc.Arbitrary<MemberCommand> = fc.oneof(
     id,
     directory: incarnation(`disk-${id}`),
     address,
+    ...(id === 1 && { loneClusterId: address }),
     ...(address === 'host:2' && { listing: { name: `m${id}`, clientUrls: ['http://b:1', 'http://a:1'] } }),
   })),
   fc.record({

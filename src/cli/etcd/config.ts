@@ -153,6 +153,11 @@ async function identityOf(settings: Settings): Promise<DirectoryIdentity | undef
     : undefined;
 }
 
+function newClusterId(settings: Settings, members: readonly NamedMember[]): string {
+  const identity = JSON.stringify([clusterTokenOf(settings), members.map(({ address }) => address)]);
+  return createHash('sha256').update(identity).digest('hex').slice(0, 32);
+}
+
 /** As in etcd, an existing data directory decides to which cluster the member belongs. */
 function placeOf(
   settings: Settings,
@@ -196,11 +201,10 @@ function placeOf(
   if (isJoining && others.length === 0)
     throw wrongUsage('--initial-cluster-state existing requires the other members in --initial-cluster');
   if (isJoining) return { join: others, peerAddress: own.address };
-  const identity = JSON.stringify([clusterTokenOf(settings), members.map(({ address }) => address)]);
   return {
     id: own.id,
     peers: members,
-    clusterId: createHash('sha256').update(identity).digest('hex').slice(0, 32),
+    clusterId: newClusterId(settings, members),
   };
 }
 
@@ -242,6 +246,7 @@ export async function configOf(settings: Settings): Promise<ReplicaConfig> {
     settings: { ...config.settings, peerUrls: peerUrlsOf(settings, [peer, ...peers], found === undefined) },
     layout: 'etcd',
     needsReservation: true,
+    loneClusterId: members.length === 1 ? newClusterId(settings, members) : undefined,
     isForced: settings.isOn('force-new-cluster'),
     isFirstListenerPlain: !client.hasTls,
     furtherListeners: [...further, ...listeners('peers', peers)],

@@ -17,6 +17,12 @@ import type { Listeners } from '../../runtime/events.js';
 /** Time that a replica leaves to the one before it, and after which it tries again. */
 const turnMs = 500;
 
+/** What the others must know of a replica while it is down. */
+interface Description {
+  readonly listing?: MemberListing | undefined;
+  readonly loneClusterId?: string | undefined;
+}
+
 export interface MembershipChangesOptions {
   /** Undefined as long as the cluster cannot change its members (R14). */
   readonly membership: () => Membership | undefined;
@@ -25,8 +31,8 @@ export interface MembershipChangesOptions {
   };
   /** Undefined if this replica has only an address, and as long as the state cannot hold URLs (R14). */
   readonly peerUrls?: () => PeerUrlSettings | undefined;
-  /** Undefined if this replica has no name, and as long as the state cannot hold one (R14). */
-  readonly listing?: () => MemberListing | undefined;
+  /** Empty as long as the state cannot hold it (R14). */
+  readonly description?: () => Description;
   readonly log: Pick<ReplicatedLog<unknown>, 'applied' | 'fillThrough'>;
   /** Emits after each applied slot. Slots that change nothing of the members can be left out while `isIdle` is true. */
   readonly stateChanged: Listeners<[]>;
@@ -122,7 +128,7 @@ export class MembershipChanges {
       registry.incarnation,
       registry.addressOf(registry.me),
       this.#options.peerUrls?.(),
-      this.#options.listing?.(),
+      this.#options.description?.() ?? {},
     );
     if (registration !== undefined) return registration;
     if (isSettled(membership)) return undefined;
@@ -144,7 +150,7 @@ function registrationOf(
   directory: Incarnation,
   address: string,
   peerUrls: PeerUrlSettings | undefined,
-  listing: MemberListing | undefined,
+  { listing, loneClusterId }: Description,
 ): MemberCommand | undefined {
   const own = replicas.find((replica) => replica.id === id);
   if (own === undefined) return undefined;
@@ -152,6 +158,14 @@ function registrationOf(
   const isRegistered = own.directory === directory && own.address === address && areSameUrls(own.urls, urls);
   const isListed =
     own.listing?.name === listing?.name && areSameUrls(own.listing?.clientUrls, listing?.clientUrls);
-  if (isRegistered && isListed) return undefined;
-  return { kind: 'register', id, directory, address, ...(urls && { urls }), ...(listing && { listing }) };
+  if (isRegistered && isListed && own.loneClusterId === loneClusterId) return undefined;
+  return {
+    kind: 'register',
+    id,
+    directory,
+    address,
+    ...(urls && { urls }),
+    ...(listing && { listing }),
+    ...(loneClusterId && { loneClusterId }),
+  };
 }

@@ -118,6 +118,7 @@ function helloFromWire(message: HelloMessage | undefined): Hello {
       earlierDurableLsn: pin.earlierDurableLsn,
       bootCounter: pin.bootCounter,
       durableLsn: pin.durableLsn,
+      ...(pin.loneClusterId && { loneClusterId: pin.loneClusterId }),
     })),
     isDiskFull: message.diskFull,
     ...(message.diskWaitMs > 0 && { disk: { waitMs: message.diskWaitMs, isHanging: message.diskHanging } }),

@@ -31,6 +31,8 @@ export interface Checkpoint {
 export interface ReportedPeer extends LogPosition {
   readonly replica: ReplicaId;
   readonly incarnation: Incarnation;
+  /** See `RegisteredReplica.loneClusterId`. */
+  readonly loneClusterId?: string | undefined;
 }
 
 /** What one replica contributes to the limits of the cluster. Only a command in the log changes them (R14). */
@@ -154,7 +156,7 @@ export interface HelloProtocolOptions {
   readonly recordPeer: (peer: ReplicaId, incarnation: Incarnation) => Promise<void>;
   /** Called for each accepted Hello of a peer, request or response. For a response, `askedMs` is when the request was sent. */
   readonly onHello: (peer: ReplicaId, hello: Hello, askedMs: number | undefined) => void;
-  /** Called for each Hello from a cluster with the same id in which this replica had another directory (R27). */
+  /** Called for each Hello from a cluster in which this replica had another directory (R27). */
   readonly onFormerPeer?: (peer: ReplicaId) => void;
   /** Called with the response or the error of each Hello sent to a peer. */
   readonly onOutcome: (peer: ReplicaId, outcome: Hello | Error) => void;
@@ -268,7 +270,13 @@ export class HelloProtocol {
   #refuseFormerPeer({ header, body }: Envelope<Hello>): void {
     const { registry, ownHello, onFormerPeer } = this.#options;
     const { from, to, configEpoch } = header;
-    if (header.clusterId !== registry.clusterId || header.groupId !== groupId) return;
+    if (header.groupId !== groupId) return;
+    if (header.clusterId !== registry.clusterId) {
+      // A restored cluster has another id, but knows the one that its member derives. The check of the cluster refuses the Hello.
+      const called = body.reportedPeers.find(({ replica }) => replica === to);
+      if (called?.loneClusterId === registry.clusterId) onFormerPeer?.(from);
+      return;
+    }
     if (registry.peer(from).incarnation === header.incarnation) return;
     const founders = (this.#firstHello ??= ownHello()).members;
     if (founders.some(({ id }) => id === from)) return;

@@ -93,7 +93,7 @@ export class MembershipManager {
       ...options,
       membership: () => (state.version.hasMembership ? state.membership : undefined),
       peerUrls: () => (state.version.hasPeerUrls ? settings.peerUrls : undefined),
-      listing: () => (state.version.hasListings ? settings.listing : undefined),
+      description: () => (state.version.hasListings ? settings : {}),
       stateChanged: this.#mayNeedStep,
       propose: (command) => propose(command, closing),
     });

@@ -43,6 +43,7 @@ export const ownHello = (
     bootCounter: log.bootCounter,
     durableLsn: log.durableLsn,
     earlierDurableLsn: log.earlierDurableLsn,
+    loneClusterId: state.membership.replicas.find(({ id }) => id === replica)?.loneClusterId,
   })),
   isDiskFull: settings.directory?.log.hasSpace === false,
   reachedMembers: registry.reachedMembers,

@@ -55,10 +55,17 @@ const listingToWire = (listing: MemberListing | undefined) => ({
 function toWire(command: MemberCommand): WireKind {
   switch (command.kind) {
     case 'register': {
-      const { id, directory, address, urls = [], listing } = command;
+      const { id, directory, address, urls = [], listing, loneClusterId } = command;
       return {
         $case: 'register',
-        value: { replicaId: id, directory, address, urls: [...urls], ...listingToWire(listing) },
+        value: {
+          replicaId: id,
+          directory,
+          address,
+          urls: [...urls],
+          ...listingToWire(listing),
+          loneClusterId,
+        },
       };
     }
     case 'announce': {
@@ -79,7 +86,7 @@ function toWire(command: MemberCommand): WireKind {
 function fromWire(kind: WireKind): MemberCommand | undefined {
   switch (kind?.$case) {
     case 'register': {
-      const { replicaId: id, directory, address, urls, name, clientUrls } = kind.value;
+      const { replicaId: id, directory, address, urls, name, clientUrls, loneClusterId } = kind.value;
       return {
         kind: 'register',
         id: id === undefined ? undefined : replicaId(id),
@@ -87,6 +94,7 @@ function fromWire(kind: WireKind): MemberCommand | undefined {
         address,
         ...(urls.length > 0 && { urls }),
         ...(name !== '' && { listing: { name, clientUrls } }),
+        ...(loneClusterId && { loneClusterId }),
       };
     }
     case 'announce': {
@@ -129,6 +137,8 @@ export function hashMembership({ epochs, replicas, nextId, replaceAfterMs }: Mem
   for (const { id, listing } of replicas)
     for (const text of listing === undefined ? [] : [listing.name, ...listing.clientUrls])
       hash.text('listing').number(id).text(text).number(text.length);
+  for (const { id, loneClusterId } of replicas)
+    if (loneClusterId) hash.text('lone').number(id).text(loneClusterId);
   if (replaceAfterMs !== undefined) hash.text('replace').number(replaceAfterMs);
   return hash.finish();
 }
@@ -147,7 +157,16 @@ export function membershipToWire(
     membership: {
       epochs: epochs.map(({ voters, ...epoch }) => ({ ...epoch, voters: [...voters] })),
       replicas: replicas.map(
-        ({ id, directory = '', address, urls = [], announcedUrls = [], becomesVoter = false, listing }) => ({
+        ({
+          id,
+          directory = '',
+          address,
+          urls = [],
+          announcedUrls = [],
+          becomesVoter = false,
+          listing,
+          loneClusterId,
+        }) => ({
           id,
           directory,
           address,
@@ -155,6 +174,7 @@ export function membershipToWire(
           announcedUrls: [...announcedUrls],
           becomesVoter,
           ...listingToWire(listing),
+          loneClusterId,
         }),
       ),
       lastId: nextId - 1,
@@ -170,7 +190,7 @@ export function membershipFromWire({ members, membership }: Message): Membership
   return {
     epochs: epochs.map(({ voters, ...epoch }) => ({ ...epoch, voters: voters.map(replicaId) })),
     replicas: replicas.map(
-      ({ id, directory, address, urls, announcedUrls, becomesVoter, name, clientUrls }) => ({
+      ({ id, directory, address, urls, announcedUrls, becomesVoter, name, clientUrls, loneClusterId }) => ({
         id: replicaId(id),
         directory: directory === '' ? undefined : incarnation(directory),
         address,
@@ -178,6 +198,7 @@ export function membershipFromWire({ members, membership }: Message): Membership
         ...(announcedUrls.length > 0 && { announcedUrls }),
         ...(becomesVoter && { becomesVoter }),
         ...(name !== '' && { listing: { name, clientUrls } }),
+        ...(loneClusterId && { loneClusterId }),
       }),
     ),
     nextId: lastId + 1,

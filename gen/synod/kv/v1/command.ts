@@ -227,6 +227,11 @@ export interface RegisterOperation {
   /** For the member list of the etcd API. Ignored before state version 16. */
   name: string;
   clientUrls: string[];
+  /**
+   * Id of the other cluster that the replica would found alone with an empty directory.
+   * Ignored before state version 16.
+   */
+  loneClusterId?: string | undefined;
 }
 
 /** ChangeMembersOperation promotes learners, and removes voters or learners. */
@@ -1548,7 +1553,15 @@ export const ExpireLeaseOperation: MessageFns<ExpireLeaseOperation> = {
 };
 
 function createBaseRegisterOperation(): RegisterOperation {
-  return { replicaId: undefined, directory: "", address: "", urls: [], name: "", clientUrls: [] };
+  return {
+    replicaId: undefined,
+    directory: "",
+    address: "",
+    urls: [],
+    name: "",
+    clientUrls: [],
+    loneClusterId: undefined,
+  };
 }
 
 export const RegisterOperation: MessageFns<RegisterOperation> = {
@@ -1570,6 +1583,9 @@ export const RegisterOperation: MessageFns<RegisterOperation> = {
     }
     for (const v of message.clientUrls) {
       writer.uint32(50).string(v!);
+    }
+    if (message.loneClusterId !== undefined) {
+      writer.uint32(58).string(message.loneClusterId);
     }
     return writer;
   },
@@ -1633,6 +1649,14 @@ export const RegisterOperation: MessageFns<RegisterOperation> = {
             }
 
             message.clientUrls.push(reader.string());
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.loneClusterId = reader.string();
             continue;
           }
         }

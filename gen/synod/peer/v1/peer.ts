@@ -281,6 +281,8 @@ export interface Pin {
   bootCounter: number;
   /** Highest end of the synced log that the replica reported in that start. */
   durableLsn: number;
+  /** Id of the other cluster that the replica would found alone with an empty directory. */
+  loneClusterId?: string | undefined;
 }
 
 function createBaseFindRenewalsRequest(): FindRenewalsRequest {
@@ -1833,7 +1835,14 @@ export const Checkpoint: MessageFns<Checkpoint> = {
 };
 
 function createBasePin(): Pin {
-  return { replicaId: 0, incarnation: "", earlierDurableLsn: 0, bootCounter: 0, durableLsn: 0 };
+  return {
+    replicaId: 0,
+    incarnation: "",
+    earlierDurableLsn: 0,
+    bootCounter: 0,
+    durableLsn: 0,
+    loneClusterId: undefined,
+  };
 }
 
 export const Pin: MessageFns<Pin> = {
@@ -1852,6 +1861,9 @@ export const Pin: MessageFns<Pin> = {
     }
     if (message.durableLsn !== 0) {
       writer.uint32(40).uint64(message.durableLsn);
+    }
+    if (message.loneClusterId !== undefined) {
+      writer.uint32(50).string(message.loneClusterId);
     }
     return writer;
   },
@@ -1907,6 +1919,14 @@ export const Pin: MessageFns<Pin> = {
             }
 
             message.durableLsn = longToNumber(reader.uint64());
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.loneClusterId = reader.string();
             continue;
           }
         }

@@ -169,6 +169,8 @@ export interface Replica {
   /** For the member list of the etcd API. Empty before state version 16. */
   name: string;
   clientUrls: string[];
+  /** Id of the other cluster that the replica would found alone with an empty directory. */
+  loneClusterId?: string | undefined;
 }
 
 /** StoreRevisions contains the counters of the versioned store. */
@@ -1164,6 +1166,7 @@ function createBaseReplica(): Replica {
     announcedUrls: [],
     name: "",
     clientUrls: [],
+    loneClusterId: undefined,
   };
 }
 
@@ -1192,6 +1195,9 @@ export const Replica: MessageFns<Replica> = {
     }
     for (const v of message.clientUrls) {
       writer.uint32(66).string(v!);
+    }
+    if (message.loneClusterId !== undefined) {
+      writer.uint32(74).string(message.loneClusterId);
     }
     return writer;
   },
@@ -1271,6 +1277,14 @@ export const Replica: MessageFns<Replica> = {
             }
 
             message.clientUrls.push(reader.string());
+            continue;
+          }
+          case 9: {
+            if (tag !== 74) {
+              break;
+            }
+
+            message.loneClusterId = reader.string();
             continue;
           }
         }
