@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { SessionParameters } from '../../src/state/limits.js';
 import type { Command, Session, WriteOperation } from '../../src/state/operation.js';
-import { applyMemberCommand, foundedBy } from '../../src/replicated-log/membership.js';
+import { applyMemberCommand, foundedBy, withoutListing } from '../../src/replicated-log/membership.js';
 import { smallDistanceSlots, smallMembers } from '../support/key-value-states.js';
 import { chainedHash } from '../support/reference-fnv.js';
 
@@ -89,7 +89,8 @@ export class ReferenceState {
       case 'settle-members': {
         if (this.stateVersion < 5) return { kind: 'members-refused', refusal: 'not-available' };
         const slot = this.#slots - 1;
-        const applied = applyMemberCommand(this.membership, slot, command, smallDistanceSlots);
+        const known = this.stateVersion < 16 ? withoutListing(command) : command;
+        const applied = applyMemberCommand(this.membership, slot, known, smallDistanceSlots);
         this.membership = applied.membership;
         return applied.result;
       }
