@@ -142,7 +142,7 @@ async function askMembers(
     try {
       return { kind: 'joined', cluster: await askMember(endpoint, request, tls) };
     } catch (error) {
-      if (isRefusal(error)) throw refusalOf(error, request);
+      if (isRefusal(error) && !isOfWipedMember(error, request)) throw refusalOf(error, request);
       failures.set(endpoint, error);
       // The next member may merely have no contact with the replica that has the address.
       if (isPostponed(error)) break;
@@ -150,6 +150,13 @@ async function askMembers(
   }
   return { kind: 'failed', failures };
 }
+
+/**
+ * For `synod etcd`, the directory decides to which cluster a member belongs. Another cluster at the address of a peer can be a founder
+ * that has lost its data, and only the Hellos of this member stop it (R27).
+ */
+const isOfWipedMember = ({ reason }: CallError, { needsReservation }: JoinRequest): boolean =>
+  reason === 'WRONG_CLUSTER' && needsReservation === true;
 
 const refusals: ReadonlySet<CallReason> = new Set([
   'MEMBERS_REFUSED',
@@ -171,7 +178,7 @@ function refusalOf({ reason, message, clusterId }: CallError, { joined }: JoinRe
   if (reason === 'WRONG_CLUSTER')
     return new DirectoryMismatch(
       `the data directory belongs to cluster ${joined?.clusterId}, but the members in --join belong to cluster ${clusterId}. ` +
-        'Choose another directory, or specify members of its cluster',
+        'If they have lost their data, stop them first. Otherwise choose another directory, or specify members of its cluster',
     );
   return new JoinError(`the cluster rejected the new replica: ${message}`);
 }
@@ -201,7 +208,9 @@ async function ask(
   const channel = openPeerChannel(address, [], tls);
   try {
     const call = unaryCall(channel, definition.join);
-    return joinedClusterFromWire(await call(joinRequestToWire(request), { timeoutMs: attemptMs }));
+    // The check of a reservation adds a read to the write.
+    const timeoutMs = request.needsReservation && request.joined === undefined ? 2 * attemptMs : attemptMs;
+    return joinedClusterFromWire(await call(joinRequestToWire(request), { timeoutMs }));
   } finally {
     channel.close();
   }

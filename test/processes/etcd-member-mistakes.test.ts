@@ -188,6 +188,22 @@ describe('Members of synod etcd, after the mistakes of an operator', () => {
     expect(await keysAt(first)).to.deep.equal([]);
   });
 
+  it('stop a wiped first member of a restored cluster that starts before a later member', async () => {
+    const file = join(directory.path, 'backup');
+    await growCluster([first]);
+    await write(first, 'saved');
+    await first.save(file);
+    await first.restore(file, [first]);
+    await first.start().logs('member-published');
+    await addLastVoter([first, second]);
+    await keysAt(second);
+    await second.stop();
+    await first.wipe();
+    await first.start().serves();
+    await second.start().process.until('the first member exits', () => first.process.exit !== undefined);
+    await expectRefusal(first, 78, bothRemedies);
+  });
+
   it('say what to do when only two of three restored members run', async () => {
     const file = join(directory.path, 'backup');
     const advice = 'only after all 3 members have started once';
