@@ -154,7 +154,7 @@ export class Backups {
     while (!signal.aborted) {
       const startMs = clock.now();
       const lacksChain = archive && this.#archiver?.chain === undefined;
-      if (!lacksChain || !this.#isActive()) chainlessSinceMs = startMs;
+      if (!lacksChain || !this.#isActive() || this.#archiver?.isComparing) chainlessSinceMs = startMs;
       const mustWait = startMs < retryMs || (lacksChain && startMs < chainlessSinceMs + chainWaitLimitMs);
       if (this.#isActive() && !mustWait && (startMs >= dueMs || this.#needsBackup)) {
         const hasSucceeded = await this.#attempt(signal);

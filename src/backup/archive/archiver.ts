@@ -3,6 +3,7 @@
  * slow or full it falls behind, and if the history is compacted meanwhile, it begins a new chain with a new backup.
  */
 
+import { ExternalSort } from '../../nodejs/external-sort.js';
 import type { ChangeFollower } from '../../replica/change-follower.js';
 import type { Replica } from '../../replica/replica.js';
 import type { Logger } from '../../runtime/logger.js';
@@ -75,6 +76,14 @@ class Run {
     return this.replica.group.number !== rootGroup;
   }
 
+  resume(follower: ChangeFollower): void {
+    if (!this.isPaused) return;
+    this.isPaused = false;
+    // What follows is of the past.
+    this.confirmedMs = -Infinity;
+    follower.resume();
+  }
+
   add(events: readonly StoreEvent[], through: number): void {
     this.pending.add(events, through);
     if (this.pending.bytes >= frameLimitBytes) this.closeFrame();
@@ -106,6 +115,8 @@ class Run {
 }
 
 export class Archiver {
+  /** Whether the first attempt to continue a chain is running. A backup that did not wait for it would have to be saved again. */
+  isComparing = false;
   #writing: { readonly appender: Appender; readonly run: Run } | undefined;
   #queue: Promise<unknown> = Promise.resolve();
   /** The next chain must record that the cluster lacks revisions of the last one. */
@@ -200,12 +211,16 @@ export class Archiver {
     const isOver = (): boolean => gap.signal.aborted || current.hasJoined || signal.aborted;
     // Frames are collected during the comparison, so that their revisions get times.
     const confirming = this.#keepConfirming(current, follower, isOver, signal);
-    const continuity = continued ? await this.#compare(continued, follower, signal) : 'equal';
-    if (continuity !== 'equal') gap.abort();
-    if (!gap.signal.aborted) this.#writing = { appender, run };
+    let continuity: Continuity | undefined = 'equal';
     try {
+      if (continued) continuity = await this.#continue(continued, current, follower, appender, signal);
+      if (continuity !== 'equal') gap.abort();
+      if (!gap.signal.aborted) this.#writing = { appender, run };
       if (continuity === 'equal') await this.#keepWriting(current, follower, appender, isOver, signal);
       await confirming;
+    } catch (error) {
+      gap.abort();
+      throw error;
     } finally {
       follower.close();
       this.#writing = undefined;
@@ -221,6 +236,44 @@ export class Archiver {
     return true;
   }
 
+  /**
+   * A comparison can take minutes, and a watch that paused for so long would lose revisions to the next compaction. So frames that exceed
+   * the memory wait in a temporary file, and are appended if the chain continues.
+   */
+  async #continue(
+    last: Segment,
+    run: Run,
+    follower: ChangeFollower,
+    appender: Appender,
+    signal: AbortSignal,
+  ): Promise<Continuity | undefined> {
+    const { host, names } = this.options;
+    const early = new ExternalSort<Run['waiting'][number]>({
+      bytesOf: ({ record }) => record.length,
+      directory: names.directory,
+    });
+    const compared = new AbortController();
+    const comparing = this.#compare(last, follower, signal).finally(() => compared.abort());
+    try {
+      while (!compared.signal.aborted) {
+        if (run.isFull) {
+          for (const frame of run.waiting.splice(0)) await early.add(frame);
+          run.resume(follower);
+        }
+        await host.clock.sleep(frameIntervalMs / 2, compared.signal);
+      }
+      const continuity = await comparing;
+      if (continuity === 'equal')
+        for await (const { record, through } of early.sorted())
+          await this.#exclusively(() => appender.append(record, through));
+      return continuity;
+    } finally {
+      this.isComparing = false;
+      await early.close();
+      await comparing;
+    }
+  }
+
   /** Waits for groups that are down, and for room in the directory. Returns undefined if the replica stops, or joins another cluster. */
   async #compare(
     last: Segment,
@@ -228,11 +281,13 @@ export class Archiver {
     signal: AbortSignal,
   ): Promise<Continuity | undefined> {
     const { clock } = this.options.host;
+    this.isComparing = true;
     while (!signal.aborted && this.options.replica.group.number === rootGroup) {
       const startMs = clock.now();
       try {
         return await continuityOf(last, { ...this.options, follower, signal });
       } catch (error) {
+        this.isComparing = false;
         this.#warn(error, signal);
       }
       // An attempt can read the whole store, so the pause grows with it.
@@ -313,11 +368,7 @@ export class Archiver {
           file: appender.stamp,
           moment: { revision: current.through, timeMs: current.currentMs },
         });
-      if (run.isPaused && !isOver()) {
-        // What follows is of the past.
-        [run.isPaused, run.confirmedMs] = [false, -Infinity];
-        follower.resume();
-      }
+      if (!isOver()) run.resume(follower);
       if (!isLast && run.waiting.length === 0)
         await this.options.host.clock.sleep(frameIntervalMs / 2, signal);
     }

@@ -32,6 +32,8 @@ import { usersVersionOf } from './users-at.js';
 /** The last two mean that the cluster or the files lack what a comparison needs. */
 export type Continuity = 'equal' | 'different' | 'compacted' | 'baseless';
 
+type LiveHash = Awaited<ReturnType<ChangeFollower['hashAt']>>;
+
 interface Context {
   readonly names: FileNames;
   readonly replica: JournalSource;
@@ -137,13 +139,18 @@ async function hasLostSettings(
 }
 
 /** @throws SnapshotError if a file is damaged */
-async function compareTail(tail: Tail, through: number, context: Context): Promise<Continuity> {
+async function compareTail(
+  tail: Tail,
+  through: number,
+  atEnd: LiveHash,
+  context: Context,
+): Promise<Continuity> {
   const { replica, follower, watch, signal } = context;
   // A crash can leave a backup that is ahead of the frames.
   const revision = Math.max(through, tail.backup.revision);
   // Before state version 14, nothing marks a backup of several groups, so its revision can be one too high.
   if (revision > through && replica.group.hasLanes && tail.backup.layout === undefined) return 'baseless';
-  const live = await follower.hashAt(revision);
+  const live = revision === through ? atEnd : await follower.hashAt(revision);
   return watch.track(async (onProgress) => {
     const onStep = (): void => {
       signal.throwIfAborted();
@@ -160,12 +167,14 @@ async function compareTail(tail: Tail, through: number, context: Context): Promi
 
 /** Compares the end of a chain with the cluster. @throws CallError, or the error of a full directory */
 export async function continuityOf(last: Segment, context: Context): Promise<Continuity> {
+  // The cluster is read first, because it may compact the revision while the files are read.
+  const atEnd = await context.follower.hashAt(last.through);
   for await (const tail of tailsOf(last, context)) {
     try {
-      return await compareTail(tail, last.through, context);
+      return await compareTail(tail, last.through, atEnd, context);
     } catch (error) {
       if (!(error instanceof SnapshotError) || context.signal.aborted) throw error;
     }
   }
-  return (await context.follower.hashAt(last.through)) === 'in-future' ? 'different' : 'baseless';
+  return atEnd === 'in-future' ? 'different' : 'baseless';
 }

@@ -3,10 +3,12 @@ import { cpSync, readdirSync, renameSync, rmSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { AuthService, KVService } from '../../../gen/etcdserverpb/rpc.js';
 import { Archive } from '../../../src/backup/archive/archive.js';
+import { EtcdDatabase } from '../../../src/etcd-data/database.js';
 import { put } from '../../api/etcd/etcd-client.js';
 import { runCommandLine } from '../../cli/fake-terminal.js';
 import { Groups } from '../../support/groups.js';
-import { isExhaustive } from '../../support/run-settings.js';
+import { hangLimitMs, isExhaustive } from '../../support/run-settings.js';
+import { until } from '../../support/until.js';
 import { archivedThrough } from './archived-cluster.js';
 
 type Step = (groups: Groups) => Promise<unknown>;
@@ -18,7 +20,7 @@ const write = async (groups: Groups, key: string, value = 'x') =>
 /** Copies all data directories, archives `lost`, returns to the copies, and runs `instead` before the archiver is back. */
 function expectHistories(
   count: number,
-  { groupCount = 1, before = nothing, lost = nothing, instead = nothing },
+  { groupCount = 1, before = nothing, lost = nothing, instead = nothing, afterStart = nothing },
 ) {
   let directory = '';
   let isArchiving = false;
@@ -53,6 +55,7 @@ function expectHistories(
     let latest = 0n;
     for (let index = 0; index < 10; index += 1) latest = await write(groups, 't/a/later');
     await restart(true);
+    await afterStart(groups);
     await archivedThrough(directory, latest);
 
     const { stdout } = await runCommandLine([
@@ -85,6 +88,32 @@ describe('an archive whose cluster has returned to older copies, and has overtak
       lost: (groups) => groups.call(AuthService.roleAdd, { name: 'old' }),
       instead: (groups) => groups.call(AuthService.roleAdd, { name: 'new' }),
     }));
+
+  it('continues through many writes and a compaction during a slow comparison', async () => {
+    const open = EtcdDatabase.open.bind(EtcdDatabase);
+    const { stackTraceLimit } = Error;
+    let release: (() => void) | undefined;
+    Error.stackTraceLimit = 50;
+    EtcdDatabase.open = async (...parameters) => {
+      if (release === undefined && new Error().stack!.includes('continuityOf'))
+        await new Promise<void>((resolve) => (release = resolve));
+      return open(...parameters);
+    };
+    await expectHistories(1, {
+      async afterStart(groups) {
+        await until('the comparison opens the backup', hangLimitMs, () => release);
+        let revision = 0n;
+        // The compaction passes more than the archiver holds in memory, and spares the writes that it may not have seen yet.
+        for (let count = 0; count < 48; count += 1) revision = await write(groups, 'long', 'v'.repeat(1e6));
+        await groups.call(KVService.compact, { revision: revision - 20n, physical: true });
+        release!();
+        await archivedThrough(join(groups.directory, 'backups'), revision);
+      },
+    }).finally(() => {
+      EtcdDatabase.open = open;
+      Error.stackTraceLimit = stackTraceLimit;
+    });
+  });
 
   // The long form has more keys than are sorted in memory.
   it('continues if nothing differs', () =>
