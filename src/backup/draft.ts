@@ -3,6 +3,7 @@
  * of the folder identifies its process, so that a later run can delete what a killed one has left.
  */
 
+import { statSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { mkdtemp, readdir, rename, rm, stat } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
@@ -18,7 +19,11 @@ export const isDraft = (name: string): boolean => name.startsWith(draftPrefix);
 const discard = (folder: string): Promise<void> =>
   rm(folder, { recursive: true, force: true }).catch(() => undefined);
 
-const localPrefix = (): string => `${draftPrefix}${encodeURIComponent(hostname())}@`;
+/** Containers can share a host name without seeing each other's processes. */
+function localPrefix(): string {
+  const namespace = statSync('/proc/self/ns/pid', { throwIfNoEntry: false })?.ino ?? 0;
+  return `${draftPrefix}${encodeURIComponent(hostname())}-${namespace}@`;
+}
 
 /** On a shared file system, only its age shows that the draft of another machine is abandoned. */
 const draftLimitMs = 24 * 3_600_000;

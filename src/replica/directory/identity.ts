@@ -126,7 +126,7 @@ export const restoreMarker = 'restore-incomplete';
 
 export const incompleteRestore = (directory: string): DirectoryMismatch =>
   new DirectoryMismatch(
-    `the restore into ${directory} is still running, or was interrupted. Wait for it, or run it again. If you have put other files there instead, delete the file ${restoreMarker}`,
+    `the restore into ${directory} is still running, or was interrupted. Wait for it, or run it again. If you have put other files there instead, delete ${restoreMarker} and .synod-scratch-*`,
   );
 
 /** The identity that the caller expects in a data directory. */
