@@ -11,7 +11,7 @@ export class StandardOutput {
   readonly #waiters = new Set<() => void>();
 
   constructor() {
-    process.stdout.on('error', (error) => (this.failure ??= error));
+    process.stdout.on('error', (error: Error) => void (this.failure ??= error));
   }
 
   get isFlushed(): boolean {

@@ -45,7 +45,7 @@ export const idOn = (cluster: SimulatedCluster, machine: number) =>
 
 /** A learner has not caught up yet, or the replica has not met a majority yet. In both cases, nothing was changed. */
 const isTransient = (error: unknown): boolean =>
-  error instanceof CallError && ['MEMBERS_NOT_READY', 'NOT_PROPOSED'].includes(error.reason ?? '');
+  error instanceof CallError && ['MEMBERS_NOT_READY', 'NOT_PROPOSED'].includes(error.reason);
 
 /** Asks the replica on a machine until it accepts the change. */
 export async function change(
