@@ -252,6 +252,7 @@ export class Replica<Opened extends Engine = Engine> {
       isConfirmed,
       recoveredLsn: directory?.recovered.lastLsn ?? 0,
       expectsRemoval: () => this.memberOperations.expectsRemoval,
+      isRestored: settings.directory?.founding === 'restored',
       isReserved: (peer) => isReserved(state.membership, peer),
       recordConfirmation: async () => {
         if (this.loneFounder.isListening) await this.loneFounder.listen();

@@ -204,6 +204,19 @@ describe('Members of synod etcd, after the mistakes of an operator', () => {
     await expectRefusal(first, 78, bothRemedies);
   });
 
+  it('keep a restored member running until its old peer is restored too', async () => {
+    const file = join(directory.path, 'backup');
+    const both = [first, second];
+    await Promise.all(both.map((machine) => machine.configure('new', both).start().serves()));
+    await write(first, 'saved');
+    await first.save(file);
+    await first.restore(file, both);
+    await first.start().logs('rejected by replica');
+    await second.restore(file, both);
+    second.start();
+    expect(await keysAt(first)).to.deep.equal(['saved']);
+  });
+
   it('say what to do when only two of three restored members run', async () => {
     const file = join(directory.path, 'backup');
     const advice = 'only after all 3 members have started once';

@@ -128,7 +128,7 @@ async function initialize(options: WatchedOptions): Promise<DataDirectory> {
     engine: expected.engine,
     members: expected.members,
     sessionParameters: expected.sessionParameters,
-    ...(isLoneFounder && options.initialSnapshot === undefined && { founding: 'empty' }),
+    ...(options.initialSnapshot ? { founding: 'restored' } : isLoneFounder && { founding: 'empty' }),
   };
   await writeChecksummedFile(disk, identityFile, identityDocument(identity));
   const log = await WriteAheadLog.create(logOptions(options, identity));

@@ -30,12 +30,13 @@ export interface DirectoryIdentity extends ClusterIdentity {
 }
 
 /**
- * Only the directory of a lone founder that began without data has this (R27).
- * - `empty`: it may have taken the place of a lost directory.
+ * Decides whether peers of another cluster can stop a founder (R27).
+ * - `restored`: it began with a snapshot, which an operator has chosen over their data.
+ * - `empty`: it began alone and without data, and may have taken the place of a lost directory.
  * - `disputed`: a peer has shown that it did, so the replica does not start.
  * - `kept`: an operator has chosen this cluster over that of the peers.
  */
-export type Founding = 'empty' | 'disputed' | 'kept';
+export type Founding = 'restored' | 'empty' | 'disputed' | 'kept';
 
 const count = z.number().int().nonnegative().max(Number.MAX_SAFE_INTEGER);
 
@@ -46,7 +47,7 @@ const document = z.object({
   replicaId: count,
   directoryId: z.string(),
   initialStateVersion: count.default(1),
-  founding: z.enum(['empty', 'disputed', 'kept']).optional(),
+  founding: z.enum(['restored', 'empty', 'disputed', 'kept']).optional(),
   engine: z.string(),
   members: z.array(z.object({ id: count, address: z.string() })),
   sessionParameters: z.object({

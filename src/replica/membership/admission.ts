@@ -42,7 +42,7 @@ export class ForeignCluster extends Error {
     const [reason] = refusals.values();
     super(
       `replicas ${[...refusals.keys()].join(' and ')} rejected replica ${me}: ${reason}. ` +
-        'To join their cluster, start with an empty data directory and --join, or with --initial-cluster-state existing for `synod etcd`',
+        'If they have lost their data, stop them instead. To join their cluster, start with an empty data directory and --join, or with --initial-cluster-state existing for `synod etcd`',
     );
     this.name = 'ForeignCluster';
   }
@@ -70,6 +70,8 @@ export interface VotingAdmissionOptions {
   readonly expectsRemoval?: () => boolean;
   /** Whether no directory has taken the id of a peer yet. Any process may run at its address, so its refusals prove nothing (R27). */
   readonly isReserved?: (peer: ReplicaId) => boolean;
+  /** A restored founder waits until the members of other clusters have left the addresses of its peers (R27). */
+  readonly isRestored?: boolean;
   /** Persists that a majority of the peers has recorded this incarnation. Voting starts after that. */
   readonly recordConfirmation: () => Promise<void>;
   /**
@@ -169,6 +171,7 @@ export class VotingAdmission {
   onForeign(peer: ReplicaId, reason: string): void {
     const { registry } = this.#options;
     if (this.#confirmed.has(peer) || this.#hasFailed) return;
+    if (this.#options.isRestored && reason.includes(' belongs to ')) return;
     // The cluster does not need a learner, so a stranger at its address must not stop a voter.
     if (!registry.epochs.current.voters.includes(peer)) return;
     this.#foreign.set(peer, reason);

@@ -18,7 +18,7 @@ const disputed = (witness: string): DirectoryMismatch =>
 
 /** Applies `keepCluster`, or refuses a directory that a peer has disputed. @throws DirectoryMismatch */
 export async function checkFounding({ directory, keepCluster, logger }: ReplicaSettings): Promise<void> {
-  if (directory?.founding === undefined || directory.founding === 'kept') return;
+  if (directory?.founding !== 'empty' && directory?.founding !== 'disputed') return;
   if (keepCluster) {
     await recordFounding(directory.disk, 'kept');
     logger.warn(
