@@ -125,8 +125,9 @@ describe('the digest of the state', () => {
 
   it('has a hash of the membership from state version 5 on', () => {
     fc.assert(
-      fc.property(logsWithDuplicates, (log) => {
-        const [machine, reference] = [smallMachine(), new ReferenceState(smallParameters, 5)];
+      fc.property(logsWithDuplicates, fc.constantFrom(5, 15, 16), (log, initialStateVersion) => {
+        const machine = smallMachine({ initialStateVersion });
+        const reference = new ReferenceState(smallParameters, initialStateVersion);
         for (const command of log) {
           applyNext(machine, command);
           reference.apply(command);
