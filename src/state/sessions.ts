@@ -67,6 +67,10 @@ const repeatedBatch: Result = {
 /** Counters of an empty table. */
 const initialCounters = { firstClientId: 0, nextClientId: 1, uses: 0 };
 
+/** Even 10^9 of the largest gaps end below `gapsEndId`. Beyond that, 2^45 consecutive ids remain. */
+const idGapLimit = 2 ** 23;
+const gapsEndId = 2 ** 53 - 2 ** 45;
+
 /** Bounds the time of one `#indexDirty`. */
 const dirtyLimit = 256;
 
@@ -165,6 +169,12 @@ export class Sessions {
       else this.close(unused);
     }
     return id;
+  }
+
+  /** Leaves a gap before the next id. Ids still rise, so an expired one never returns. The first id has its own offset. */
+  skipIds(randomNumber: number): void {
+    if (this.#firstClientId > 0 && this.#nextClientId < gapsEndId)
+      this.#nextClientId += randomNumber % idGapLimit;
   }
 
   /** Returns the oldest session without a write, if more than half are without. @param owner undefined for all sessions */

@@ -63,6 +63,10 @@ export interface StateVersion {
   readonly hasOwners: boolean;
   /** A quota can let existing keys grow beyond its limit of bytes. */
   readonly hasQuotaHeadroom: boolean;
+  /** Each session id is a random distance above the last, so that a cluster that returns to an older copy issues other ids. */
+  readonly hasSessionIdGaps: boolean;
+  /** Every replica reads the session in the metadata of an etcd write, and relays calls for the sessions of other groups. */
+  readonly hasSessionMetadata: boolean;
   /** A replica writes the snapshot format of the active version, so that replicas that are not upgraded yet can read it. */
   readonly snapshotFormat: number;
   /** Length of the digest. A version can only append fields; see `digestOf`. */
@@ -104,6 +108,8 @@ const initial: StateVersion = {
   copiesRows: false,
   hasOwners: false,
   hasQuotaHeadroom: false,
+  hasSessionIdGaps: false,
+  hasSessionMetadata: false,
   snapshotFormat: 1,
   digestBytes: 48,
 };
@@ -201,6 +207,8 @@ const withQuotaHeadroom: StateVersion = {
   number: 16,
   hasListings: true,
   hasQuotaHeadroom: true,
+  hasSessionIdGaps: true,
+  hasSessionMetadata: true,
 };
 
 const all = [

@@ -56,16 +56,18 @@ describe('a clerk with real replicas', () => {
       { engine: 'paxos', sessionParameters, attemptTimeoutMs: longTimeoutMs },
       async ({ endpoints, replicas }, clerk) => {
         let count = 0;
-        let firstId: number | undefined;
+        // Each new session changes the next id.
+        const nextIds = new Set<number>();
+        const noteNextId = () => nextIds.add(replicas[0]!.status().nextClientId);
         for (let round = 0; round < 3; round += 1) {
           await clerk.append('k', tagOf(count));
-          firstId ??= replicas[0]!.status().nextClientId - 1;
+          noteNextId();
           count += 1;
           const others = Array.from(
             { length: 2 },
             () => new Clerk({ endpoints, attemptTimeoutMs: longTimeoutMs }),
           );
-          for (const other of others) await other.put('other', 'v');
+          for (const other of others) await other.put('other', 'v').then(noteNextId);
           await Promise.all([count, count + 1, count + 2].map((index) => clerk.append('k', tagOf(index))));
           count += 3;
           await Promise.all(others.map((other) => other.close()));
@@ -74,7 +76,7 @@ describe('a clerk with real replicas', () => {
         const reader = new Clerk({ endpoints: endpoints.slice(0, 1), attemptTimeoutMs: longTimeoutMs });
         expectEachOnce(await reader.get('k'), count);
         await reader.close();
-        const opened = replicas[0]!.status().nextClientId - firstId!;
+        const opened = noteNextId().size;
         expect(opened, '2 other clerks and this one in each round').to.equal(1 + 3 * 3);
         expect(replicas[0]!.status().openSessions).to.equal(1);
       },

@@ -75,23 +75,24 @@ describe('writes without a session', () => {
         const client = new RawClient(cluster.endpoint(0));
         const options = { timeoutMs: hangLimitMs };
         let expected = '';
-        const { clientId: firstId } = await client.openSession({}, options);
-        await client.closeSession({ clientId: firstId }, options);
+        // Each new session changes the next id.
+        const nextIds = new Set<number>();
         for (let round = 0; round < 3; round += 1) {
           await client.append({ key: 'k', value: `${round}`, session: undefined }, options);
           expected += String(round);
+          nextIds.add(cluster.replica(0).status().nextClientId);
           // Clients evict their own sessions first, so the other servers must fill the table.
           for (const server of [1, 2]) {
             const other = new RawClient(cluster.endpoint(server));
             await other.put({ key: 'other', value: '', session: undefined }, options);
             other.close();
+            nextIds.add(cluster.replica(server).status().nextClientId);
           }
         }
         const { value } = await client.get({ key: 'k' }, options);
         client.close();
         expect(value).to.equal(expected);
-        const opened = cluster.replica(0).status().nextClientId - firstId;
-        expect(opened, 'each server opened one session per round').to.equal(10);
+        expect(nextIds.size, 'each server opened one session per round').to.equal(9);
       },
     );
   });

@@ -58,7 +58,7 @@ export class ReferenceState {
         if (this.stateVersion > 1 && this.firstId === 0 && command.idOffset > 0) {
           this.issued += command.idOffset;
           this.firstId = this.issued + 1;
-        }
+        } else if (this.stateVersion >= 16) this.issued += command.idOffset % 2 ** 23;
         this.issued += 1;
         this.uses += 1;
         this.sessions.push({ id: this.issued, acknowledged: 0, usedAt: this.uses, replies: [] });

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import type { SessionParameters } from '../../src/state/limits.js';
+import { defaultSessionParameters, type SessionParameters } from '../../src/state/limits.js';
 import type { Session, WriteResult } from '../../src/state/operation.js';
 import { Sessions } from '../../src/state/sessions.js';
 import { identityOf } from '../../src/state/writes/write-identity.js';
@@ -34,6 +34,17 @@ const run = (sessions: Sessions, write: Session, result: WriteResult = put): str
 };
 
 describe('the session table', () => {
+  it('leaves gaps between ids, which stay exact numbers after 10^9 sessions and beyond', () => {
+    const gapAt = (nextClientId: number) => {
+      const table = new Sessions(defaultSessionParameters, { firstClientId: 1, nextClientId, uses: 0 });
+      table.skipIds(2 ** 48 - 1);
+      return table.open() - nextClientId;
+    };
+    const highest = 2 ** 48 + 1e9 * (gapAt(2 ** 48) + 1);
+    expect(highest).to.be.below(2 ** 53);
+    expect([gapAt(highest), gapAt(2 ** 53 - 2 ** 45)]).to.deep.equal([2 ** 23 - 1, 0]);
+  });
+
   it('issues ids from 1 and never reuses the id of an ended session', () => {
     const sessions = new Sessions(parametersOf());
     expect([sessions.open(), sessions.open()]).to.deep.equal([1, 2]);

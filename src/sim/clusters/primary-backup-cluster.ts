@@ -153,10 +153,8 @@ export class PrimaryBackupCluster implements SimulatedCluster, FaultModel {
       lastServer === undefined ? [] : [lastServer.status()],
     );
     counters.add('slots', this.#monitor.slots);
-    const ended = statuses.map(
-      ({ firstClientId, nextClientId, openSessions }) => nextClientId - (firstClientId || 1) - openSessions,
-    );
-    counters.add('sessions expired', Math.max(0, ...ended));
+    const open = Math.max(0, ...statuses.map(({ openSessions }) => openSessions));
+    counters.add('sessions expired', Math.max(0, this.#applyOrder.openedSessions - open));
     const { exceeded } = this.#viewService;
     if (exceeded === undefined) return;
     counters.add('runs outside the fault model');

@@ -297,10 +297,8 @@ export class VotingCluster implements SimulatedCluster, Operator {
     const { counters } = this.#simulation;
     counters.add('slots', this.#period.agreement.slots);
     const statuses = this.#hosts.flatMap(({ running }) => running?.replica.status() ?? []);
-    const ended = statuses.map(
-      ({ firstClientId, nextClientId, openSessions }) => nextClientId - (firstClientId || 1) - openSessions,
-    );
-    counters.add('sessions expired', Math.max(0, ...ended));
+    const open = Math.max(0, ...statuses.map(({ openSessions }) => openSessions));
+    counters.add('sessions expired', Math.max(0, this.#period.applyOrder.openedSessions - open));
   }
 
   get #nextClusterId(): string {

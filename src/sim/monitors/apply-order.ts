@@ -26,6 +26,11 @@ export class ApplyOrder {
     this.#slots.set(slot, { commands, results });
   };
 
+  get openedSessions(): number {
+    const results = [...this.#slots.values()].flatMap((slot) => slot.results);
+    return results.filter(({ kind }) => kind === 'session-opened').length;
+  }
+
   /** Positions of the writes applied so far; undefined for a write that has not run. */
   get witnessOrder(): WitnessOrder {
     const positions = new Map<string, number>();

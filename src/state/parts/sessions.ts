@@ -18,14 +18,15 @@ export const sessionsPart: Part<SessionRequest['kind']> = {
       toWire: ({ idOffset, owner }) => ({ $case: 'openSession', value: { idOffset, owner } }),
       problem: ({ idOffset }) =>
         idOffset < idOffsetLimit ? undefined : `the offset ${idOffset} of session ids is too high`,
-      apply: ({ state: { sessions, version } }, { idOffset, owner }) => ({
-        kind: 'session-opened',
-        clientId: sessions.open(
+      apply({ state: { sessions, version } }, { idOffset, owner }) {
+        if (version.hasSessionIdGaps) sessions.skipIds(idOffset);
+        const id = sessions.open(
           version.hasRandomSessionIds ? idOffset : 0,
           version.expiresUnusedSessionsFirst,
           version.hasOwners ? owner : noOwner,
-        ),
-      }),
+        );
+        return { kind: 'session-opened', clientId: id };
+      },
     },
     'close-session': {
       toWire: (command) => ({

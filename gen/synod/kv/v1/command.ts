@@ -87,6 +87,7 @@ export interface OpenSessionOperation {
   /**
    * Random number that the first session of a cluster adds to the counter of session
    * ids, so that no two clusters issue the same ids. Ignored in state version 1.
+   * From state version 16 on, each later session adds the lowest 23 bits.
    */
   idOffset: number;
   /** As Issuer.owner, or 1 for the session of a replica. Ignored before state version 15. */
