@@ -12,6 +12,8 @@ export interface CallOptions {
   readonly clusterId?: string;
   /** Names a write, so that copies of the call do not run. */
   readonly requestId?: string;
+  /** See `sessionKey`. */
+  readonly session?: string | undefined;
   /** Whether the previous attempt has failed, other than by a request to slow down. */
   readonly isFailover?: boolean | undefined;
   /** Whether the outcome of an earlier attempt is unknown. */

@@ -18,7 +18,7 @@ import { connectionLimits, CredentialsWithinLimits, type OnSocket } from './conn
 import type { DirectChannel } from './direct/channel.js';
 import { channelTarget } from './host-resolver.js';
 import { clusterMetadata, fromServiceError, heldPrefixOf, leaderOf, membersOf } from './status.js';
-import { directKey, requestIdKey } from './metadata.js';
+import { directKey, requestIdKey, sessionKey } from './metadata.js';
 
 /** The header `grpc-timeout` has at most eight digits, and its largest unit is the hour. */
 const timeoutLimitMs = 99_999_998 * 3_600_000;
@@ -120,7 +120,7 @@ export function unaryCall<Request, Reply>(
   /** Shared by consecutive calls for one cluster. */
   let metadata = routingMetadata(undefined, isDirect);
   let metadataFor: string | undefined;
-  return (request, { timeoutMs, signal, clusterId, requestId, onLeader, onHeld }) =>
+  return (request, { timeoutMs, signal, clusterId, requestId, session, onLeader, onHeld }) =>
     new Promise((resolve, reject) => {
       if (signal?.aborted) {
         reject(
@@ -141,7 +141,7 @@ export function unaryCall<Request, Reply>(
         method.requestSerialize,
         method.responseDeserialize,
         request,
-        requestId === undefined ? metadata : withRequestId(metadata, requestId),
+        withEntry(withEntry(metadata, requestIdKey, requestId), sessionKey, session),
         { deadline: deadlineIn(timeoutMs) },
         finish,
       );
@@ -157,10 +157,11 @@ export function unaryCall<Request, Reply>(
     });
 }
 
-function withRequestId(metadata: Metadata, requestId: string): Metadata {
-  const named = metadata.clone();
-  named.set(requestIdKey, requestId);
-  return named;
+function withEntry(metadata: Metadata, key: string, value: string | undefined): Metadata {
+  if (value === undefined) return metadata;
+  const extended = metadata.clone();
+  extended.set(key, value);
+  return extended;
 }
 
 const isServiceError = (error: unknown): error is ServiceError =>
@@ -220,9 +221,16 @@ export function streamTo<Sent, Received>(
   clusterId: string | undefined,
   isDirect = false,
 ): OpenDuplex<Sent, Received> {
+  return streamWith(channel, method, routingMetadata(clusterId, isDirect));
+}
+
+export function streamWith<Sent, Received>(
+  channel: Client,
+  method: MethodDefinition<Sent, Received>,
+  metadata: Metadata,
+): OpenDuplex<Sent, Received> {
   return ({ onMessage, onEnd }) => {
     const { path, requestSerialize, responseDeserialize } = method;
-    const metadata = routingMetadata(clusterId, isDirect);
     const stream = channel.makeBidiStreamRequest(path, requestSerialize, responseDeserialize, metadata);
     let isOpen = true;
     const close = (error: Error | undefined) => {

@@ -27,3 +27,9 @@ export const importKey = 'synod-import';
 
 /** Sent by a client of `KVService` that finds the group of a key by itself. It gets `NOT_HERE` for the keys of other groups. */
 export const directKey = 'synod-direct';
+
+/** In a write of the etcd API: the three numbers of `synod.kv.v1.Session`, separated by spaces. */
+export const sessionKey = 'synod-session';
+
+/** The cluster id of the group that has the client's session. A replica of another group relays the call. */
+export const groupKey = 'synod-group-bin';

@@ -1,10 +1,12 @@
 import type { Origin } from '../../replica/origin.js';
 import type { Frontend, ServiceBackend } from '../../replica/service-backend.js';
-import { metadataOf, requestedCluster, requestIdKey } from '../../rpc/metadata.js';
+import { groupKey, metadataOf, requestedCluster, requestIdKey } from '../../rpc/metadata.js';
 import { Cancellation } from '../../runtime/cancellation.js';
+import type { Session } from '../../state/operation.js';
 import type { AccessControl } from '../access/access-control.js';
 import type { Rights } from '../access/rights.js';
 import type { MethodContext, Traits } from './context.js';
+import { sessionIn } from './session-metadata.js';
 
 export type CalledReplica = Pick<
   ServiceBackend,
@@ -21,6 +23,10 @@ export interface Call extends MethodContext, Origin {
   readonly message: Buffer;
   /** Names the only write of a unary call, so that a retry does not run it again. */
   readonly requestId: string | undefined;
+  /** Of a write of the etcd API. `KVService` has the session in its requests. */
+  readonly session: Session | undefined;
+  /** See `groupKey`. */
+  readonly sessionGroup: string | undefined;
   /** Whether the client would rather use another replica than one without a leader. */
   readonly requiresLeader: boolean;
   /** Undefined if this replica does not check the client. */
@@ -42,10 +48,12 @@ export function callOf(
   const { metadata, connection, isPassedOn } = context;
   const clusterId = requestedCluster(metadata);
   const requestId = metadata.get(requestIdKey);
+  const session = method.takesSession === true ? sessionIn(metadata) : undefined;
+  const isRepeatable = requestId !== undefined || session !== undefined;
   const requiresLeader = metadata.get('hasleader') === 'true';
   // A clerk names its cluster. Like a client with `hasleader` or a request id, it tries another replica by itself.
   const isPatient = method.isPatient === true && clusterId === undefined;
-  const failsOver = isPassedOn === true || requiresLeader || requestId !== undefined;
+  const failsOver = isPassedOn === true || requiresLeader || isRepeatable;
   return {
     method,
     message,
@@ -60,10 +68,12 @@ export function callOf(
     deadline: context.deadline,
     clusterId,
     requestId: isStream ? undefined : requestId,
+    session,
+    sessionGroup: metadata.getBinary(groupKey)?.toString('utf8'),
     requiresLeader,
     // An open stream always waits, because `LeaderMonitor` decides when it ends.
     waitsForLeader: isPatient && (isStream || !failsOver),
-    waitsForOutcome: isPatient && requestId === undefined,
+    waitsForOutcome: isPatient && !isRepeatable,
     access,
     knownRights: undefined,
   };

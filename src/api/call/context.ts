@@ -70,6 +70,10 @@ export interface Traits {
   readonly waitsForLeader?: boolean;
   /** Whether the requests of a call wait for an election and for their outcome, as etcd's clients expect. */
   readonly isPatient?: boolean;
+  /** Without it, the metadata `synod-session` is ignored. Only a method with one write can have it. */
+  readonly takesSession?: boolean;
+  /** Whether a stream reports an expired token in the response to a later request, and stays open. */
+  readonly outlastsToken?: boolean;
   /** Without it, the metadata `hasleader` is ignored. */
   readonly leader?: LeaderMonitor;
   /** Default: the limit of the server. */

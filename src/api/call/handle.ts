@@ -25,7 +25,7 @@ export function handle<Response>(attempt: Attempt<Response>): Promise<Response> 
   const onError = (error: unknown): Promise<Response> => recover(attempt, error);
   switch (task.kind) {
     case 'change':
-      return frontend.propose(proposalOf(attempt, task.write, undefined), call).then((result) => {
+      return frontend.propose(proposalOf(attempt, task.write, call.session), call).then((result) => {
         if (result.kind !== 'stored') throw new Error(`an operation returned ${result.kind}`);
         if (typeof result.outcome === 'string') throw new StoreRefused(result.outcome);
         return task.respond(result.outcome);

@@ -157,10 +157,11 @@ function openChecked(
   };
   if (call.method.permission !== 'keys') checkClient(call);
   const receiver = next.open(sendUnlessEnabled, call);
-  const canLogIn = call.metadata.get(loginKey) !== undefined;
+  let endsForLogin = call.metadata.get(loginKey) !== undefined;
   const onMessage = (message: Buffer): void => {
     wasUnchecked ||= !access.isOn;
-    if (canLogIn) checkClient(call);
+    if (endsForLogin) checkClient(call);
+    endsForLogin &&= call.method.outlastsToken !== true;
     receiver.onMessage(message);
   };
   return { ...receiver, onMessage };

@@ -152,8 +152,10 @@ export interface OtherGroups {
     withLeases<Response>(
       transaction: Transaction,
       write: () => Promise<Response>,
-      signal: CancelSignal,
+      call: Call,
     ): Promise<Response>;
   };
+  /** Returns the state version of the group with this cluster id; 0 if its release cannot be asked. */
+  stateVersionOf(group: string, call: Call): Promise<number>;
   publishCompaction(): Promise<void>;
 }

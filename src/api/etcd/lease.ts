@@ -69,16 +69,17 @@ export class LeaseApi {
     // A shorter lease would hardly survive a change of the leader.
     const minimum = BigInt(Math.ceil((1.5 * this.backend.electionTimeoutMs) / 1000));
     const ttl = max(TTL, minimum);
-    const { requestId } = call;
-    // A retry of the call must grant the same lease.
-    const id = ID || (requestId === undefined ? leaseNumber(this.random.hex(16)) : leaseIdOf(requestId));
+    const { session } = call;
+    const name = session ? `\n${session.clientId} ${session.sequence}` : call.requestId;
+    // A retry of the call must grant the same lease. No request id has a line break.
+    const id = ID || (name === undefined ? leaseNumber(this.random.hex(16)) : leaseIdOf(name));
     const operation = { kind: 'grant-lease', id: String(id), ttlSeconds: Number(ttl) } as const;
     try {
       const { revision } = await this.tasks.run(changeTask(operation, unchanged), call);
       return { header: this.headers.at(revision), ID: id, TTL: ttl, error: '' };
     } catch (error) {
       const isTaken = error instanceof StoreRefused && error.refusal === 'lease-exists';
-      if (isTaken && ID === 0n && requestId === undefined) return this.grant({ TTL, ID }, call);
+      if (isTaken && ID === 0n && name === undefined) return this.grant({ TTL, ID }, call);
       throw error;
     }
   }

@@ -71,7 +71,7 @@ export function etcdMethods(
   const traits: Traits = { ...common, permission: 'keys', isPatient: true };
   return [
     ...keyMethods(services, traits),
-    watchMethod(services, traits),
+    watchMethod(services, { ...traits, outlastsToken: true }),
     ...leaseMethods(services, traits),
     ...lockMethods(replica, services, { ...traits, toError: toLockError }, settings.clock),
     ...operatorMethods(replica, settings, common),
@@ -81,6 +81,8 @@ export function etcdMethods(
 
 /** For handlers that return encoded responses. */
 const encoded = { responseSerialize: unchanged<Uint8Array> };
+
+const ofWrite = (traits: Traits): Traits => ({ ...traits, takesSession: true });
 
 function keyMethods({ tasks, keyValues: kv }: EtcdServices, traits: Traits): Method[] {
   const { replica } = tasks;
@@ -93,12 +95,14 @@ function keyMethods({ tasks, keyValues: kv }: EtcdServices, traits: Traits): Met
     responseStream({ ...keyValues.rangeStream, ...encoded }, traits, (request, call) =>
       kv.rangeStream(request, (task) => tasks.run(task, call, tasks.groups?.detours.range)),
     ),
-    oneTask({ ...keyValues.put, readKnown: readPutTransaction }, traits, tasks, (request) => kv.put(request)),
-    oneTask(keyValues.deleteRange, traits, tasks, (request) => kv.deleteRange(request)),
-    oneTask({ ...keyValues.txn, readKnown: readTransaction }, traits, tasks, (request) =>
+    oneTask({ ...keyValues.put, readKnown: readPutTransaction }, ofWrite(traits), tasks, (request) =>
+      kv.put(request),
+    ),
+    oneTask(keyValues.deleteRange, ofWrite(traits), tasks, (request) => kv.deleteRange(request)),
+    oneTask({ ...keyValues.txn, readKnown: readTransaction }, ofWrite(traits), tasks, (request) =>
       'compares' in request ? kv.transact(request) : kv.txn(request, replica.requestLimits.operations),
     ),
-    oneTask(keyValues.compact, traits, tasks, (request) => kv.compact(request)),
+    oneTask(keyValues.compact, ofWrite(traits), tasks, (request) => kv.compact(request)),
   ];
 }
 
@@ -132,8 +136,8 @@ const keepAlive = {
 };
 
 const leaseMethods = ({ leases }: EtcdServices, traits: Traits): Method[] => [
-  unary(leaseService.leaseGrant, traits, (request, call) => leases.grant(request, call)),
-  unary(leaseService.leaseRevoke, traits, (request, call) => leases.revoke(request, call)),
+  unary(leaseService.leaseGrant, ofWrite(traits), (request, call) => leases.grant(request, call)),
+  unary(leaseService.leaseRevoke, ofWrite(traits), (request, call) => leases.revoke(request, call)),
   encodedUnary(leaseService.leaseTimeToLive, traits, (request, call) => leases.timeToLive(request, call)),
   encodedUnary(leaseService.leaseLeases, traits, (_request, call) => leases.leases(call)),
   duplex(keepAlive, traits, (send, call) => leases.keepAlive(send, call)),

@@ -20,6 +20,7 @@ import type { Traits } from '../call/context.js';
 import { textTask, type TaskRunner } from '../call/task.js';
 import { duplex, unary, type Method } from '../method.js';
 import { SharedDeadline } from './deadlines.js';
+import { describe } from './describe.js';
 import { pipelineMethod } from './pipeline-wire.js';
 import { PipelineServer, releaseResult, type OperationObserver } from './pipeline.js';
 
@@ -110,6 +111,9 @@ export function keyValueMethods(
       );
       return {};
     }),
+    unary(definition.describe, { ...traits, permission: 'user' }, (request, call) =>
+      describe(tasks, request, call),
+    ),
     duplex(
       { ...pipelineMethod, readKnown: readOperationFrame, responseSerialize: encodeFrame },
       traits,

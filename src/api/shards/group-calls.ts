@@ -7,9 +7,9 @@ import { ShardResult, type Reclaim } from '../../../gen/synod/shard/v1/state.js'
 import { invalidArgument } from '../../replica/call-errors.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import { originNotRecorded, shardsRefused, type LocalGroup } from '../../replica/shards/local-group.js';
-import type { CallError } from '../../rpc/call-error.js';
+import { CallError } from '../../rpc/call-error.js';
 import { parseField } from '../../rpc/decoding.js';
-import { metadataOf, requestIdKey } from '../../rpc/metadata.js';
+import { groupKey, metadataOf, requestIdKey, sessionKey } from '../../rpc/metadata.js';
 import type { Clock } from '../../runtime/clock.js';
 import { loginFromWire } from '../../state/codec/administration-wire.js';
 import type { ReadView } from '../../state/read-view.js';
@@ -24,6 +24,7 @@ import type { Method } from '../method.js';
 import { callAnonymously, executeAnonymously } from './anonymous-calls.js';
 import { checkSender, type ExecuteCall } from './exchange-service.js';
 import { notSent } from './group-stream.js';
+import { NotHere } from './placement.js';
 import type { ExecuteQuery } from './queries.js';
 import { remoteClient } from './remote-clients.js';
 import { standingOf } from './standing.js';
@@ -125,6 +126,13 @@ async function executeRequest(
   return encoded(noResult);
 }
 
+/** A result with an owner also stands for an outage. The sender must distinguish that from a recorded refusal. */
+function throwWithoutOwner(error: unknown): never {
+  if (!(error instanceof NotHere)) throw error;
+  const { code, reason, message } = error;
+  throw new CallError({ code, reason, message });
+}
+
 /** Executes the calls of other groups. @param methods those that they may pass on */
 export function groupCalls(
   group: CalledGroup,
@@ -138,7 +146,7 @@ export function groupCalls(
       ? undefined
       : new Map(methods.map((method) => [method.path, endpointOf(method, access)]));
   return async (call, frame, { connection, signal }) => {
-    const { path, request, requestId } = call;
+    const { path, request, requestId, session, isRelayed = false } = call;
     const isAnonymous = call.isAnonymous === true && forUnchecked !== undefined;
     const own = path === '' ? parseField(() => GroupRequest.decode(request)) : undefined;
     // Any replica's map is committed, so a replaced group can rely on it.
@@ -148,7 +156,11 @@ export function groupCalls(
       user: call.user,
       client: remoteClient(connection, call.client),
       signal,
-      metadata: metadataOf({ [requestIdKey]: requestId }),
+      metadata: metadataOf({
+        [requestIdKey]: requestId,
+        [sessionKey]: session,
+        [groupKey]: isRelayed ? frame.receiver : undefined,
+      }),
       isPassedOn: true,
       isAnonymous,
     };
@@ -156,6 +168,7 @@ export function groupCalls(
     checkSender(group.local, frame);
     const method = (isAnonymous ? forUnchecked : byPath).get(path);
     if (method?.kind !== 'unary') throw invalidArgument('BAD_REQUEST', 'this method cannot be passed on');
-    return (isAnonymous ? callAnonymously : replyOfUnary)(method, request, context);
+    const reply = (isAnonymous ? callAnonymously : replyOfUnary)(method, request, context);
+    return isRelayed ? reply.catch(throwWithoutOwner) : reply;
   };
 }

@@ -1,7 +1,9 @@
 import { RangeRequest } from '../../../gen/etcdserverpb/rpc.js';
 import { GroupCall_Hold as Hold } from '../../../gen/synod/group/v1/group.js';
+import { KVServiceService } from '../../../gen/synod/kv/v1/kv.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
-import type { CallError } from '../../rpc/call-error.js';
+import { CallError } from '../../rpc/call-error.js';
+import { sessionKey } from '../../rpc/metadata.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import { TimeSlices } from '../../runtime/time-slices.js';
 import { rootGroup } from '../../state/shards/map.js';
@@ -12,7 +14,7 @@ import type { OtherGroups, Task } from '../call/task.js';
 import { Headers } from '../etcd/header.js';
 import { encodeRange, type RangeReply } from '../etcd/range-encoding.js';
 import { rangeOf } from '../etcd/range.js';
-import { Elsewhere, NotHere } from './placement.js';
+import { Elsewhere, NotHere, SessionElsewhere } from './placement.js';
 import type { GroupQueries } from './queries.js';
 import { holdOfRead, relay } from './relay.js';
 import { RoutedOperations } from './routed-operations.js';
@@ -30,7 +32,7 @@ export class LinkedGroups implements OtherGroups {
         if (!(error instanceof Elsewhere) || task.kind !== 'read' || !task.isRange) throw error;
         return encodeRange(await this.#gather(call), new TimeSlices(this.queries.local.clock));
       };
-      return refusal instanceof NotHere
+      return refusal instanceof NotHere || refusal instanceof SessionElsewhere
         ? this.passOn(refusal, call, () => tasks.run(task, call, gather))
         : gather(refusal);
     },
@@ -69,6 +71,10 @@ export class LinkedGroups implements OtherGroups {
   /** Sends the bytes of a request to its group. Only the replica that the client has called follows keys that move. */
   readonly passOn = (refusal: unknown, call: Call, retry: () => Promise<Reply>): Promise<Reply> => {
     if (call.isPassedOn === true) throw refusal;
+    if (refusal instanceof SessionElsewhere) return this.#relay(refusal.group, call);
+    const isRead = refusal instanceof NotHere && refusal.isRead;
+    // The client continues in a session of the owner (S11).
+    if (call.session !== undefined && !isRead) throw refusal;
     const { router } = this.queries;
     const { method, message: request, requestId } = call;
     const here = (): Promise<Reply> => {
@@ -76,7 +82,6 @@ export class LinkedGroups implements OtherGroups {
       return retry();
     };
     const share = router.memory.forRelay(call.connection, call.signal);
-    const isRead = refusal instanceof NotHere && refusal.isRead;
     const there = async (group: number): Promise<Reply> => {
       const hold = isRead ? holdOfRead(share) : Hold.WRITE;
       const response = await router.links.begin(group, {
@@ -90,6 +95,37 @@ export class LinkedGroups implements OtherGroups {
     };
     return router.followWithin(share, refusal, { here, there });
   };
+
+  async #relay(group: string, call: Call): Promise<Reply> {
+    const { router } = this.queries;
+    const { method, message: request, requestId, metadata } = call;
+    const outgoing = {
+      path: method.path,
+      request,
+      requestId,
+      session: metadata.get(sessionKey),
+      hold: Hold.WRITE,
+    };
+    const response = await router.relay(group, outgoing, call);
+    if (Buffer.isBuffer(response)) return response;
+    const share = router.memory.forRelay(call.connection, call.signal);
+    try {
+      return await relay(response, share, false);
+    } finally {
+      if (!share.isKept) share.end();
+    }
+  }
+
+  async stateVersionOf(group: string, call: Call): Promise<number> {
+    const request = { wantsHistoryId: false };
+    try {
+      return (await this.queries.router.relayShort(group, KVServiceService.describe, request, call))
+        .stateVersion;
+    } catch (error) {
+      if (error instanceof CallError && error.reason === 'BAD_REQUEST') return 0;
+      throw error;
+    }
+  }
 
   closeNamed(task: Task<unknown>, signal: CancelSignal): Promise<void> | undefined {
     const revision = this.#namedRevision(task);

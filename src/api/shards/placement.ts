@@ -66,3 +66,14 @@ export function checkServed(sharding: Sharding | undefined, span: Span, serves =
 
 /** Kubernetes reads a key to learn how recent its cache of the keys below it must be, so the revision covers those too (S18). */
 export const spanBelow = (key: string): Span => prefixSpan(key.endsWith('/') ? key : `${key}/`);
+
+/** A request was not executed, because its session is in the group with this cluster id. Only that group may decide about it (S11). */
+export class SessionElsewhere extends CallError {
+  constructor(readonly group: string) {
+    super({
+      code: 'NOT_FOUND',
+      reason: 'NOT_HERE',
+      message: 'synod: the group of the session is not in this cluster',
+    });
+  }
+}

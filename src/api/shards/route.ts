@@ -9,13 +9,13 @@ import { highest, holdingsIn, isReadable, isWritable } from '../../state/shards/
 import { rootGroup } from '../../state/shards/map.js';
 import { footprintOf } from '../../state/shards/ownership.js';
 import { partsIn } from '../../state/shards/spans.js';
-import type { Call } from '../call/call.js';
+import type { Call, CalledReplica } from '../call/call.js';
 import type { Reply } from '../call/context.js';
 import { whenPermitted } from '../call/permissions.js';
 import { noRanges, onlyKeyOf, type Attempt, type ReadTask, type Task, type TaskStep } from '../call/task.js';
 import type { Handler, Method } from '../method.js';
 import { hideQuotaUse } from '../quotas/refusal.js';
-import { checkOneUnit, Elsewhere, NotHere, refusalFor, spanBelow } from './placement.js';
+import { checkOneUnit, Elsewhere, NotHere, refusalFor, SessionElsewhere, spanBelow } from './placement.js';
 
 /**
  * The routing stage. It compares the keys that a task declares with those that this group serves, and sends the task on its detour if
@@ -30,9 +30,8 @@ export function route(next: TaskStep): TaskStep {
       administration: { sharding },
       group,
     } = attempt.tasks.replica;
-    // The replica rejects the requests for another cluster.
-    const isForeign = call.clusterId !== undefined && call.clusterId !== group?.options.registry.clusterId;
-    if (sharding === undefined || (isForeign && task.kind !== 'renew')) return next(attempt);
+    if (sharding === undefined || (isForeign(call, attempt.tasks.replica) && task.kind !== 'renew'))
+      return next(attempt);
     const ranges = rangesOf(task);
     const refusal = refusalOf(sharding, task, ranges, call);
     if (refusal !== undefined) return divert(attempt, refusal);
@@ -43,6 +42,10 @@ export function route(next: TaskStep): TaskStep {
     const { task, call } = attempt;
     const { replica, groups } = attempt.tasks;
     const { sharding } = replica.administration;
+    const other = usesSession(task, call)
+      ? otherGroupOfSession(call, replica, task.kind === 'change')
+      : undefined;
+    if (other !== undefined) return divert(attempt, new SessionElsewhere(other));
     if (sharding === undefined) return next(attempt);
     if (task.kind !== 'change' || groups?.exist !== true) return place(attempt);
     const { operation } = task;
@@ -52,16 +55,36 @@ export function route(next: TaskStep): TaskStep {
     const refusal = refusalOf(sharding, task, rangesOf(task), call);
     if (refusal !== undefined) return divert(attempt, refusal);
     return groups.leases
-      .withLeases(
-        operation.transaction,
-        () => whenPermitted({ ...attempt, detour: undefined }, place),
-        call.signal,
-      )
+      .withLeases(operation.transaction, () => whenPermitted({ ...attempt, detour: undefined }, place), call)
       .catch((error: unknown) => {
         if (!(error instanceof NotHere)) throw error;
         return whenPermitted(attempt, (permitted) => divert(permitted, error));
       });
   };
+}
+
+/** The replica rejects the requests for another cluster. */
+const isForeign = ({ clusterId }: Call, { group }: CalledReplica): boolean =>
+  clusterId !== undefined && clusterId !== group?.options.registry.clusterId;
+
+function usesSession(task: Task<unknown>, call: Call): boolean {
+  if (task.kind !== 'text') return task.kind === 'change' && call.session !== undefined;
+  return task.request.kind === 'write' ? task.request.session !== undefined : task.request.kind !== 'get';
+}
+
+/**
+ * Returns the cluster id of the group to which a call must be relayed.
+ * @param relaysToRoot whether that is group 1 for a client that names neither a cluster nor a group
+ */
+export function otherGroupOfSession(
+  call: Call,
+  replica: CalledReplica,
+  relaysToRoot: boolean,
+): string | undefined {
+  const isInRoot = relaysToRoot && call.clusterId === undefined;
+  const group = call.sessionGroup ?? (isInRoot ? replica.administration.sharding?.rootClusterId : undefined);
+  if (group === undefined || isForeign(call, replica)) return undefined;
+  return group === replica.group?.options.registry.clusterId ? undefined : group;
 }
 
 /** Returns undefined if the view can serve a read, and then limits it to the history that has moved with the keys. */
@@ -155,15 +178,15 @@ function refusalOf(
   if (task.kind === 'read') return unlessServed(true);
   if (task.kind === 'change' && task.operation.kind === 'transaction') {
     checkOneUnit(sharding, [...ranges, ...task.reveals]);
-    return unlessServed(false);
+    // Only the log can reject a write with a session, because an earlier copy may have run (S11).
+    return call.session === undefined ? unlessServed(false) : undefined;
   }
   if (task.kind === 'text') {
     const { request } = task;
     if (request.kind === 'get') return unlessServed(true);
-    // Only the log can reject a write with a session, because an earlier copy may have run (S11).
     if (request.kind === 'write' && request.session === undefined) return unlessServed(false);
     // A client that names no cluster can call any group, so its session is in group 1 (S12).
-    if (call.clusterId !== undefined) return undefined;
+    if ((call.clusterId ?? call.sessionGroup) !== undefined) return undefined;
   }
   return sharding.group === rootGroup ? undefined : new NotHere(rootGroup);
 }

@@ -10,7 +10,8 @@ import { rootGroup } from '../../state/shards/map.js';
 import type { Call } from '../call/call.js';
 import { requestIdOfSession } from '../call/session-request-id.js';
 import { textTask, type TaskRunner, type TextRequest } from '../call/task.js';
-import { NotHere } from './placement.js';
+import type { Stub } from '../table.js';
+import { NotHere, SessionElsewhere } from './placement.js';
 import { holdOfRead, relayResult } from './relay.js';
 import type { Router } from './router.js';
 
@@ -30,8 +31,13 @@ export class RoutedOperations {
 
   /** @throws CallError */
   follow(failure: unknown, request: TextRequest): Promise<Result> {
-    const { isPassedOn, metadata } = this.call;
-    if (!(failure instanceof NotHere) || isPassedOn || metadata.get(directKey) !== undefined) throw failure;
+    const { isPassedOn, metadata, sessionGroup, requestId } = this.call;
+    if (failure instanceof SessionElsewhere && request.kind !== 'get')
+      return request.kind === 'write'
+        ? this.#writeAt(failure, request, requestId)
+        : this.#changeSession(request, failure);
+    const findsOwner = (metadata.get(directKey) ?? sessionGroup) !== undefined;
+    if (!(failure instanceof NotHere) || isPassedOn || findsOwner) throw failure;
     if (request.kind === 'write') return this.#write(failure, request);
     return request.kind === 'get' ? this.#get(failure, request) : this.#changeSession(request);
   }
@@ -53,15 +59,15 @@ export class RoutedOperations {
     return router.followWithin(share, failure, { here: () => tasks.run(textTask(operation), call), there });
   }
 
-  async #changeSession(request: SessionRequest): Promise<Result> {
+  async #changeSession(request: SessionRequest, elsewhere?: SessionElsewhere): Promise<Result> {
+    const { router, call } = this;
+    const send = <Request, Response>(stub: Stub<Request, Response>, sent: Request): Promise<Response> =>
+      elsewhere
+        ? router.relayShort(elsewhere.group, stub, sent, call)
+        : router.call(rootGroup, stub, sent, call.user);
     if (request.kind === 'open-session')
-      return {
-        kind: 'session-opened',
-        clientId: clientId(
-          (await this.router.call(rootGroup, service.openSession, {}, this.call.user)).clientId,
-        ),
-      };
-    await this.router.call(rootGroup, service.closeSession, request, this.call.user);
+      return { kind: 'session-opened', clientId: clientId((await send(service.openSession, {})).clientId) };
+    await send(service.closeSession, request);
     return { kind: 'session-closed' };
   }
 
@@ -92,24 +98,21 @@ export class RoutedOperations {
   }
 
   async #writeAt(
-    group: number,
+    to: number | SessionElsewhere,
     { write: { kind, fields }, session }: WriteRequest,
     requestId: string | undefined,
   ): Promise<Result> {
     const request = session
       ? Buffer.concat([fields, PutRequest.encode({ key: '', value: '', session }).finish()])
       : bufferOf(fields);
-    const { links, memory } = this.router;
-    const response = await links.begin(group, {
-      path: writePaths[kind],
-      request,
-      requestId,
-      hold: Hold.WRITE,
-      ...this.router.clients.of(this.call),
-    });
+    const { router, call } = this;
+    const outgoing = { path: writePaths[kind], request, requestId, hold: Hold.WRITE };
+    const response = await (typeof to === 'number'
+      ? router.links.begin(to, { ...outgoing, ...router.clients.of(call) })
+      : router.relay(to.group, outgoing, call));
     if (kind !== 'put-hash') return { kind };
     if (Buffer.isBuffer(response)) return { kind, ...service.putHash.responseDeserialize(response) };
-    const share = memory.forRelay(this.call.connection, this.call.signal);
+    const share = router.memory.forRelay(call.connection, call.signal);
     return relayResult(kind, response, share).catch((error: unknown) => {
       share.end();
       throw error;

@@ -8,11 +8,14 @@ import { loginToWire } from '../../state/codec/administration-wire.js';
 import { mapOf } from '../../state/shards/map-versions.js';
 import { rootGroup } from '../../state/shards/map.js';
 import { pauseAfterMs } from '../../state/shards/search.js';
+import type { Call } from '../call/call.js';
 import { GroupUnavailable } from '../call/errors.js';
 import type { Stub } from '../table.js';
 import { NoRoom, type CopyMemory, type CopyShare } from './copy-memory.js';
+import { whole, type Outgoing } from './group-stream.js';
 import { GroupLinks, type ConnectToGroup } from './links.js';
-import { NotHere } from './placement.js';
+import type { LongResponse } from './long-response.js';
+import { NotHere, SessionElsewhere } from './placement.js';
 import { ClientNumbers } from './remote-clients.js';
 
 export const searchLimitMs = 2000;
@@ -100,6 +103,32 @@ export class Router {
     } finally {
       if (!share.isKept) share.end();
     }
+  }
+
+  /** Sends a call to the group of its session, and to no other. @param group its cluster id @throws CallError */
+  async relay(group: string, outgoing: Outgoing, call: Call): Promise<Buffer | LongResponse> {
+    const { local } = this;
+    if (local.exclusion !== undefined) throw new GroupUnavailable(local.exclusion);
+    const target = mapOf(local.sharding).groups.find(({ clusterId }) => clusterId === group);
+    if (target === undefined) throw new SessionElsewhere(group);
+    local.counts.passedOn += 1;
+    try {
+      return await this.links.begin(target, { ...outgoing, isRelayed: true, ...this.clients.of(call) });
+    } catch (error) {
+      // The session has not recorded this refusal, so the client must not take the write elsewhere.
+      throw error instanceof NotHere ? new GroupUnavailable(`group ${target.number} is unavailable`) : error;
+    }
+  }
+
+  /** As `relay`, for a method with a short response. */
+  async relayShort<Request, Response>(
+    group: string,
+    stub: Stub<Request, Response>,
+    request: Request,
+    call: Call,
+  ): Promise<Response> {
+    const outgoing = { path: stub.path, request: stub.requestSerialize(request) };
+    return stub.responseDeserialize(whole(await this.relay(group, outgoing, call)));
   }
 
   /** Calls a method for which this replica has checked the rights. @throws CallError */

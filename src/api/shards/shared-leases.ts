@@ -16,11 +16,12 @@ import { rootGroup } from '../../state/shards/map.js';
 import { acceptsKey, footprintOf } from '../../state/shards/ownership.js';
 import { partAt, pauseAfterMs } from '../../state/shards/search.js';
 import { keyRangeOf, spanOf, type Span } from '../../state/shards/spans.js';
+import type { Call } from '../call/call.js';
 import { GroupUnavailable } from '../call/errors.js';
 import { unchanged } from '../call/task.js';
 import { keysIn, timeToLiveTags } from '../etcd/lease-keys.js';
 import { isOutage } from './group-stream.js';
-import { notHereFor } from './placement.js';
+import { NotHere, notHereFor } from './placement.js';
 import type { GroupQueries } from './queries.js';
 import { spanTags } from './span-lease-keys.js';
 
@@ -50,18 +51,25 @@ export class SharedLeases {
   async withLeases<Response>(
     transaction: Transaction,
     write: () => Promise<Response>,
-    signal: CancelSignal,
+    { signal, session }: Pick<Call, 'signal' | 'session'>,
   ): Promise<Response> {
     const { leased } = footprintOf(transaction);
     for (let attempt = 0; attempt < writeAttempts; attempt += 1) {
       let refusal: AdoptionRefusal | undefined;
-      for (const { id, key } of leased) refusal = (await this.#adopt(id, key, signal)) ?? refusal;
+      try {
+        for (const { id, key } of leased) refusal = (await this.#adopt(id, key, signal)) ?? refusal;
+      } catch (error) {
+        // An earlier copy in the session may have run before the keys left (S11).
+        if (session === undefined || !(error instanceof NotHere)) throw error;
+      }
       // The branch that is taken may need none of the refused leases.
       try {
         return await write();
       } catch (error) {
         if (!(error instanceof StoreRefused) || error.refusal !== 'lease-not-found') throw error;
         if (refusal !== undefined) throw new StoreRefused(refusal);
+        // The session has recorded the refusal, so only its client can try again, with another sequence.
+        if (session !== undefined) throw new NotHere(this.local.number);
       }
     }
     throw new GroupUnavailable('too many leases are ending');

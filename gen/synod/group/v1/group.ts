@@ -63,7 +63,15 @@ export interface GroupCall {
    * The user also owns the sessions and request ids of the call.
    */
   user?: string | undefined;
-  client?: number | undefined;
+  client?:
+    | number
+    | undefined;
+  /** The session of the call is in the receiving group. A NOT_HERE that it has recorded is returned as an error, without an owner. */
+  isRelayed?:
+    | boolean
+    | undefined;
+  /** The metadata synod-session. */
+  session?: string | undefined;
 }
 
 export enum GroupCall_Hold {
@@ -475,6 +483,8 @@ function createBaseGroupCall(): GroupCall {
     hold: undefined,
     user: undefined,
     client: undefined,
+    isRelayed: undefined,
+    session: undefined,
   };
 }
 
@@ -503,6 +513,12 @@ export const GroupCall: MessageFns<GroupCall> = {
     }
     if (message.client !== undefined) {
       writer.uint32(88).uint32(message.client);
+    }
+    if (message.isRelayed !== undefined) {
+      writer.uint32(96).bool(message.isRelayed);
+    }
+    if (message.session !== undefined) {
+      writer.uint32(106).string(message.session);
     }
     return writer;
   },
@@ -582,6 +598,22 @@ export const GroupCall: MessageFns<GroupCall> = {
             }
 
             message.client = reader.uint32();
+            continue;
+          }
+          case 12: {
+            if (tag !== 96) {
+              break;
+            }
+
+            message.isRelayed = reader.bool();
+            continue;
+          }
+          case 13: {
+            if (tag !== 106) {
+              break;
+            }
+
+            message.session = reader.string();
             continue;
           }
         }

@@ -1,0 +1,27 @@
+import type { DescribeRequest, DescribeResponse } from '../../../gen/synod/kv/v1/kv.js';
+import { historyIdOf } from '../../state/history-id.js';
+import { replicasOwner } from '../../state/owner.js';
+import { barrier, frontendFor, type Call } from '../call/call.js';
+import type { TaskRunner } from '../call/task.js';
+import { otherGroupOfSession } from '../shards/route.js';
+
+/** The method `KVService.Describe`. @throws CallError */
+export async function describe(
+  { replica, groups }: TaskRunner,
+  { wantsHistoryId }: DescribeRequest,
+  call: Call,
+): Promise<DescribeResponse> {
+  await barrier(call, replica);
+  const state = replica.group?.options.state;
+  // An engine without groups has no etcd API.
+  if (state === undefined) return { stateVersion: 0, historyId: '' };
+  // The first session names the history. A watch needs that name before its first event.
+  if (wantsHistoryId && state.version.hasRandomSessionIds && state.sessions.firstClientId === 0)
+    await frontendFor(call, replica).propose({ kind: 'open-session', owner: replicasOwner }, call);
+  const other = otherGroupOfSession(call, replica, true);
+  const otherVersion = other === undefined ? Infinity : await groups?.stateVersionOf(other, call);
+  return {
+    stateVersion: Math.min(state.version.number, otherVersion ?? 0),
+    historyId: wantsHistoryId ? historyIdOf(state.sessions) : '',
+  };
+}
