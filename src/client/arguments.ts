@@ -2,6 +2,7 @@
 import {
   bytes,
   flag,
+  invalid,
   isRecord,
   listOf,
   nullable,
@@ -14,6 +15,7 @@ import {
   wholeNumberFrom,
   type Check,
 } from './checks.js';
+import { contradictionIn, isGiven } from './conditions.js';
 import type { CallLimits } from './retry-loop.js';
 import { warnOfIgnored } from './warning-service.js';
 
@@ -76,9 +78,16 @@ const electFields = { timeoutMs, signal: nullable(signal), ttlSeconds: integer }
 export const electOptions = nullable(optionsOf(electFields));
 export const lockOptions = optionsOf({ ...electFields, value: bytes });
 
+/** Without a prefix, an empty `to` selects the key `from`. With one, it could mean all keys or none. */
+const upperBound: Check = (value, name) => {
+  bytes(value, name);
+  if (value === '' || (isRecord(value) && value['byteLength'] === 0))
+    throw invalid(`${name} must not be empty`);
+};
+
 const range = oneOf(
   {
-    prefix: objectOf({ prefix: bytes, from: nullable(bytes) }),
+    prefix: objectOf({ prefix: bytes, from: nullable(bytes), to: nullable(upperBound) }),
     from: objectOf({ from: bytes, to: bytes }),
   },
   'a string, { prefix } or { from, to }',
@@ -93,19 +102,37 @@ const binaryKey = nullable(bytes);
 const operators: readonly unknown[] = ['=', '!=', '<', '>'];
 const operator = optional(satisfying(`one of ${operators.join(' ')}`, (value) => operators.includes(value)));
 
-const condition = oneOf({
-  exists: objectOf({ key: bytes, binaryKey, exists: flag }),
-  value: objectOf({ key: bytes, binaryKey, operator, value: bytes }),
-  revision: objectOf({ key: bytes, binaryKey, operator, revision: integer }),
-  createRevision: objectOf({ key: bytes, binaryKey, operator, createRevision: integer }),
-  version: objectOf({ key: bytes, binaryKey, operator, version: integer }),
-});
+const compared = { exists: flag, value: bytes, revision: integer, createRevision: integer, version: integer };
+const further = Object.fromEntries(
+  Object.entries(compared).map(([field, check]) => [field, nullable(check)]),
+);
+const conditionForm = oneOf(
+  Object.fromEntries(
+    Object.entries(compared).map(([field, check]) => [
+      field,
+      objectOf({ key: bytes, binaryKey, operator, ...further, [field]: check }),
+    ]),
+  ),
+);
 
-const step = oneOf({
+const condition: Check = (value, name) => {
+  conditionForm(value, name);
+  const problem = isRecord(value) ? contradictionIn(value) : undefined;
+  if (problem !== undefined) throw invalid(`${name} is invalid: ${problem}`);
+};
+
+const stepForms = {
   put: objectOf({ put: bytes, binaryKey, value: bytes, leaseId: leaseOfPut }),
   delete: objectOf({ delete: keys, binaryKey }),
-  get: objectOf({ get: keys }),
-});
+  get: objectOf({ get: keys, binaryKey }),
+};
+const stepForm = oneOf(stepForms);
+
+const step: Check = (value, name) => {
+  const actions = Object.keys(stepForms).filter((action) => isRecord(value) && isGiven(value[action]));
+  if (actions.length > 1) throw invalid(`${name} has ${actions.join(' and ')}; use one step for each`);
+  stepForm(value, name);
+};
 
 export const transaction = objectOf({
   if: nullable(listOf(condition)),

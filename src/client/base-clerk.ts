@@ -1,18 +1,19 @@
 import { shareable } from '../runtime/abort.js';
+import type { CancelSignal } from '../runtime/cancellation.js';
 import type { Operation, Result } from '../state/operation.js';
 import { operationProblem } from '../state/validate.js';
 import * as check from './arguments.js';
 import { invalid } from './checks.js';
-import type { EndpointSelector, GroupAddresses } from './endpoint-selector.js';
-import { GroupClient, unexpected, type GroupClientOptions } from './group-client.js';
+import type { EndpointSelector } from './endpoint-selector.js';
+import { GroupClient, unexpected, type GroupClientOptions, type Write } from './group-client.js';
 import type { CallLimits, RetryLoop } from './retry-loop.js';
-import { isNotHere, ShardRoutes } from './shard-routes.js';
+import { isNotHere, ShardRoutes, type OpenGroup } from './shard-routes.js';
 
 export interface BaseClerkOptions extends GroupClientOptions {
   /** Of a call that has no timeout of its own. Default: none. */
   readonly timeoutMs?: number;
   /** For a cluster with shards; see `OpenGroup`. */
-  readonly selectorFor?: ((group?: GroupAddresses) => EndpointSelector) | undefined;
+  readonly selectorFor?: OpenGroup<EndpointSelector> | undefined;
 }
 
 /**
@@ -83,16 +84,26 @@ export class BaseClerk {
     checkOperation(operation);
     const [deadlineMs, signal] = [this.#deadline(limits), limits.signal && shareable(limits.signal)];
     if (this.#routes !== undefined) return this.#routes.execute(operation, deadlineMs, signal);
-    return this.#home.execute(operation, deadlineMs, signal).catch((error: unknown) => {
-      const { selectorFor, clock } = this.#options;
-      if (selectorFor === undefined || !isNotHere(error)) throw error;
-      this.#routes ??= new ShardRoutes(
-        this.#home,
-        (group) => new GroupClient({ ...this.#options, selector: selectorFor(group) }),
-        clock,
-      );
-      return this.#routes.execute(operation, deadlineMs, signal);
-    });
+    return this.#home
+      .execute(operation, deadlineMs, signal)
+      .catch((error: unknown) => this.#routesAfter(error).execute(operation, deadlineMs, signal));
+  }
+
+  /** Executes a write of the etcd API in a session of the group that owns it. @throws ClerkError */
+  write<Reply>(write: Write<Reply>, deadlineMs: number, signal: CancelSignal | undefined): Promise<Reply> {
+    if (this.#routes !== undefined) return this.#routes.write(write, deadlineMs, signal);
+    return this.#home
+      .write(write, deadlineMs, signal)
+      .catch((error: unknown) => this.#routesAfter(error).write(write, deadlineMs, signal));
+  }
+
+  /** Rethrows the error unless it shows that the cluster has shards. */
+  #routesAfter(error: unknown): ShardRoutes {
+    const { selectorFor, clock } = this.#options;
+    if (selectorFor === undefined || !isNotHere(error)) throw error;
+    const open: OpenGroup = (...target) =>
+      new GroupClient({ ...this.#options, selector: selectorFor(...target) });
+    return (this.#routes ??= new ShardRoutes(this.#home, open, clock));
   }
 
   #deadline({ timeoutMs = this.#options.timeoutMs ?? Infinity }: CallLimits): number {

@@ -18,6 +18,7 @@ export function withCallWindow(store: StoreConnection, clock: Clock, countedMs?:
   const window = new CallWindow(clock, countedMs);
   return {
     ...store,
+    describe: window.limit(store.describe),
     query: window.limit(store.query),
     transact: window.limit(store.transact),
     grantLease: window.limit(store.grantLease),

@@ -36,19 +36,26 @@ export class Clerk extends Namespace {
     const closing = new Cancellation();
     const selector = selectorFor(options, attemptTimeoutMs, closing);
     const common = { selector, attemptTimeoutMs, timeoutMs, clock: realClock };
-    const selectorOfGroup = (group?: GroupAddresses): EndpointSelector =>
-      selectorFor(
-        { ...options, ...(group ? { endpoints: group.clientAddresses } : { isIndirect: true }) },
-        attemptTimeoutMs,
-        closing,
-        group?.clusterId,
-      );
+    const selectorOfGroup = (group?: GroupAddresses, isRelayed = false): EndpointSelector => {
+      if (group !== undefined && !isRelayed)
+        return selectorFor(
+          { ...options, endpoints: group.clientAddresses },
+          attemptTimeoutMs,
+          closing,
+          group.clusterId,
+        );
+      const detour = group ? { sessionGroup: group.clusterId } : { isIndirect: true };
+      return selectorFor({ ...options, ...detour }, attemptTimeoutMs, closing);
+    };
     const base = new BaseClerk({
       ...common,
       selectorFor: selectorOfGroup,
       sequenceWindow: defaultSessionParameters.sequenceWindow,
     });
-    super(base, new StoreClient({ ...common, retryLoop: base.retryLoop, random: realRandom, closing }));
+    super(
+      base,
+      new StoreClient({ ...common, retryLoop: base.retryLoop, sessions: base, random: realRandom, closing }),
+    );
     this.#base = base;
     this.#closing = closing;
   }

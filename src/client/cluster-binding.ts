@@ -18,6 +18,7 @@ const forCluster = (clusterId: string, options: CallOptions): CallOptions => ({
   signal: options.signal,
   onLeader: options.onLeader,
   onHeld: options.onHeld,
+  session: options.session,
   isFailover: options.isFailover,
   mayHaveExecuted: options.mayHaveExecuted,
   ...(options.requestId !== undefined && { requestId: options.requestId }),
@@ -106,6 +107,7 @@ export class ClusterBinding {
   #restrictStore(connection: ReplicaConnection, store: StoreConnection): StoreConnection {
     const restrict = <Sent, Received>(call: Call<Sent, Received>) => this.#restrict(connection, call);
     return {
+      describe: restrict(store.describe),
       query: restrict(store.query),
       transact: restrict(store.transact),
       grantLease: restrict(store.grantLease),

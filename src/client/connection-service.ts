@@ -1,10 +1,11 @@
-import type { Client } from '@grpc/grpc-js';
+import { connectivityState, InterceptingCall, type Client, type Interceptor } from '@grpc/grpc-js';
 import { HealthService } from '../../gen/grpc/health/v1/health.js';
 import { ViewServiceService as viewDefinition } from '../../gen/synod/view/v1/view.js';
 import { backgroundClock, realClock } from '../nodejs/clock.js';
 import { realRandom } from '../nodejs/random.js';
 import { formatAddress, parseAddress } from '../rpc/address.js';
 import { openQuietChannel, streamTo, unaryCall } from '../rpc/channel.js';
+import { groupKey } from '../rpc/metadata.js';
 import type { CancelSignal } from '../runtime/cancellation.js';
 import { Listeners } from '../runtime/events.js';
 import { openClientChannel, type ClientCredentials } from '../rpc/client-channel.js';
@@ -21,15 +22,18 @@ import { pipelineMethod } from './pipeline-service.js';
 import { MemberFollower } from './member-follower.js';
 import { PrimarySelector } from './primary-selector.js';
 import { RoundRobinSelector } from './round-robin-selector.js';
+import { withSessionCheck } from './session-check.js';
 import { locateOver } from './shard-service.js';
-import { memberListCall, storeOver, transportOver } from './store-service.js';
+import { memberListCall, storeOver, transportOver, watchStreamsOver } from './store-service.js';
 import { executeOver } from './unary-service.js';
-import { watchInFragments } from './watch-service.js';
+import { SharedWatches } from './watch-service.js';
 
 type ConnectionOptions = ClientCredentials &
   Pick<ClerkOptions, 'traceparent'> & {
     /** The replicas pass operations on to other groups, instead of rejecting them. */
     readonly isIndirect?: boolean;
+    /** See `groupKey`. */
+    readonly sessionGroup?: string;
   };
 
 /** Creates the connections of a clerk to one group. @throws RangeError */
@@ -94,6 +98,18 @@ function connectToViewService(endpoint: string, { tls }: ClientCredentials): Vie
   };
 }
 
+const relayTo =
+  (group: string): Interceptor =>
+  (options, nextCall) =>
+    new InterceptingCall(nextCall(options), {
+      start: (metadata, listener, next) => {
+        // Calls share their metadata.
+        const own = metadata.clone();
+        own.set(groupKey, Buffer.from(group));
+        next(own, listener);
+      },
+    });
+
 function connectToReplica(
   endpoint: string,
   options: ConnectionOptions,
@@ -101,6 +117,7 @@ function connectToReplica(
 ): ReplicaConnection {
   const address = parseAddress(withoutScheme(endpoint, options));
   const interceptors = options.traceparent ? [sendTraceparent(options.traceparent)] : [];
+  if (options.sessionGroup !== undefined) interceptors.push(relayTo(options.sessionGroup));
   const channel = openClientChannel(address, options, interceptors);
   // Frequent pings reveal a dead replica within a second, but etcd closes the connection of a client that sends them.
   const openEtcd = (): EtcdServer =>
@@ -122,7 +139,7 @@ const countedMs = 50;
 
 function synodServer(
   channel: Client,
-  { traceparent, isIndirect = false }: ConnectionOptions,
+  { traceparent, isIndirect = false, user }: ConnectionOptions,
   onMembers: (hash: number) => void,
 ): SynodServer {
   const transport = transportOver(channel);
@@ -136,13 +153,23 @@ function synodServer(
   );
   const dispatcher = new Dispatcher(unary, pipeline, realClock);
   const check = transport.unary(HealthService.check);
+  const watches = new SharedWatches({
+    open: watchStreamsOver(channel),
+    clock: realClock,
+    logsIn: user !== undefined,
+  });
+  const onceDisconnected = (listener: () => void): void =>
+    isConnected(channel)
+      ? channel.getChannel().watchConnectivityState(connectivityState.READY, Infinity, listener)
+      : listener();
+  const store = withSessionCheck(storeOver(transport, watches.open), realClock, onceDisconnected);
   return {
     // A stream has one traceparent, so a sampled operation needs a call of its own.
     execute: (request, options) =>
       parseTraceparent(traceparent?.())?.isSampled
         ? unary(request, options)
         : dispatcher.execute(request, options),
-    store: withCallWindow(storeOver(transport, watchInFragments(transport)), realClock, countedMs),
+    store: withCallWindow(store, realClock, countedMs),
     listMembers: memberListCall(transport),
     checkHealth: (_request, options) => check({ service: 'synod.kv.v1.KVService' }, options),
     isConnected: () => isConnected(channel),

@@ -13,7 +13,7 @@ import { valueLimitBytes } from '../state/limits.js';
 import { clientId, type Operation, type Request, type Result } from '../state/operation.js';
 import { withCallWindow } from './call-window.js';
 import { leavesOutcomeOpen, notExecuted, notRepeatable, throwNotExecuted } from './etcd-errors.js';
-import type { Bytes, Entry, StoreConnection, Transaction } from './store.js';
+import { hasWrites, noDescription, type Bytes, type Entry, type StoreConnection } from './store.js';
 
 /** Stands in for a session. Synod never issues this id, so it rejects it, and the clerk then opens a real session. */
 export const etcdSessionId = clientId(Number.MAX_SAFE_INTEGER);
@@ -21,10 +21,14 @@ export const etcdSessionId = clientId(Number.MAX_SAFE_INTEGER);
 const rejected = (reason: CallReason, message: string): CallError =>
   new CallError({ code: 'FAILED_PRECONDITION', reason, message });
 
+const sessionLost = (): CallError =>
+  rejected('SESSION_EXPIRED', 'etcd has replaced the cluster of the session');
+
 const atMostOnce =
   <Sent, Received>(write: Call<Sent, Received>): Call<Sent, Received> =>
   async (request, options) => {
     if (options.mayHaveExecuted === true) throw notRepeatable('etcd has replaced the cluster');
+    if (options.session !== undefined) throw sessionLost();
     try {
       return await write(request, { ...options, timeoutMs: options.longestTimeoutMs ?? options.timeoutMs });
     } catch (cause) {
@@ -32,9 +36,6 @@ const atMostOnce =
       throw leavesOutcomeOpen(error) ? notRepeatable(error.message) : error;
     }
   };
-
-const writes = (transaction: Transaction): boolean =>
-  [...transaction.then, ...(transaction.else ?? [])].some((step) => 'put' in step || 'delete' in step);
 
 /** Returns the options for the rest of an attempt. */
 export function shortenedBy(passedMs: number, options: CallOptions): CallOptions {
@@ -76,8 +77,9 @@ export class EtcdOperations {
     const transactOnce = atMostOnce(member.transact);
     this.store = {
       ...member,
+      describe: () => Promise.resolve(noDescription),
       transact: (transaction, options) =>
-        (writes(transaction) ? transactOnce : member.transact)(transaction, options),
+        (hasWrites(transaction) ? transactOnce : member.transact)(transaction, options),
       grantLease: atMostOnce(member.grantLease),
       revokeLease: atMostOnce(member.revokeLease),
     };
@@ -86,8 +88,7 @@ export class EtcdOperations {
   readonly execute: Call<Request, Result> = async (request, options) => {
     if (request.kind === 'open-session') return { kind: 'session-opened', clientId: etcdSessionId };
     if (request.kind === 'close-session') return { kind: 'session-closed' };
-    if (request.session !== undefined && request.session.clientId !== etcdSessionId)
-      throw rejected('SESSION_EXPIRED', 'etcd has replaced the cluster of the session');
+    if (request.session !== undefined && request.session.clientId !== etcdSessionId) throw sessionLost();
     return this.#run(request.operation, options);
   };
 

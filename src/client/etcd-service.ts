@@ -1,5 +1,5 @@
 import { connectivityState, InterceptingCall, type Client, type Interceptor } from '@grpc/grpc-js';
-import { ClusterService, type WatchResponse } from '../../gen/etcdserverpb/rpc.js';
+import { ClusterService } from '../../gen/etcdserverpb/rpc.js';
 import { realClock } from '../nodejs/clock.js';
 import type { CallError } from '../rpc/call-error.js';
 import { needsLogin } from '../rpc/login.js';
@@ -11,10 +11,11 @@ import {
   memberListCall,
   storeOver,
   transportOver,
+  watchStreamsOver,
   type OpenWatch,
   type StoreTransport,
 } from './store-service.js';
-import { atLastEvent, watchInFragments } from './watch-service.js';
+import { SharedWatches } from './watch-service.js';
 
 /** Whether a member can respond from its own state: to a serializable range, or with the members that it knows. */
 const isLocalRead = (request: unknown): boolean =>
@@ -64,20 +65,24 @@ const translating = (
   },
 });
 
-/** etcd puts its present revision in the header even while a watch catches up, so a watch that resumed from it would miss changes. */
-const withOwnRevision = (response: WatchResponse): WatchResponse =>
-  response.events.length === 0 ? response : atLastEvent(response);
-
 /** @param logsIn whether the channel gets a new token after one was rejected */
 export function etcdServer(channel: Client, logsIn: boolean): EtcdServer {
-  const transport = translating(transportOver(channel), (cause) => {
+  const translate = (cause: unknown): CallError => {
     const message = errorMessage(cause);
     return logsIn && needsLogin(message) ? notExecuted(message) : fromEtcdError(cause);
+  };
+  const transport = translating(transportOver(channel), translate);
+  const watches = new SharedWatches({
+    open: watchStreamsOver(channel),
+    clock: realClock,
+    logsIn,
+    isEtcd: true,
   });
   const openWatch: OpenWatch = async function* (request, signal) {
-    for await (const response of watchInFragments(transport)(request, signal)) {
-      if (logsIn && needsLogin(response.cancelReason)) throw notExecuted(response.cancelReason);
-      yield withOwnRevision(response);
+    try {
+      yield* watches.open(request, signal);
+    } catch (cause) {
+      throw translate(cause);
     }
   };
   const { execute, store } = new EtcdOperations(storeOver(transport, openWatch), realClock);

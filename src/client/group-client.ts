@@ -1,12 +1,15 @@
+import type { CallOptions } from '../rpc/call.js';
 import { withDeadline } from '../runtime/abort.js';
 import { Cancellation, type CancelSignal } from '../runtime/cancellation.js';
 import type { Clock } from '../runtime/clock.js';
 import { ClientSession, sessionFor, type OpenedSession } from '../state/client-session.js';
-import type { ClientId, Operation, Request, Result, WriteOperation } from '../state/operation.js';
-import type { EndpointSelector, Locate, Location } from './endpoint-selector.js';
+import type { ClientId, Operation, Request, Result, Session, WriteOperation } from '../state/operation.js';
+import type { EndpointSelector, Locate, Location, ReplicaConnection } from './endpoint-selector.js';
 import { ClerkError } from './errors.js';
 import { PrefixSessions, sessionReplaced } from './prefix-sessions.js';
 import { RetryLoop, sessionExpired, type Attempt } from './retry-loop.js';
+import { takesSessions } from './session-check.js';
+import { noDescription, type Bytes, type Description } from './store.js';
 
 export interface GroupClientOptions {
   readonly selector: EndpointSelector;
@@ -17,6 +20,26 @@ export interface GroupClientOptions {
   readonly clock: Clock;
 }
 
+/** A write of either API. */
+export interface Write<Reply> {
+  /** One of its keys, as text or bytes. Undefined for a lease, which belongs to group 1. */
+  readonly key: Bytes | undefined;
+  readonly send: (connection: ReplicaConnection, options: CallOptions, session: Session) => Promise<Reply>;
+  /** Executes the write by other means if the replicas are not upgraded. Absent if they all take it in a session. */
+  readonly beforeUpgrade?: () => Promise<Reply>;
+  /** See `RetryLoop.run`. */
+  readonly closing?: CancelSignal;
+}
+
+export const textWrite = (operation: WriteOperation): Write<Result> => ({
+  key: operation.key,
+  send: (connection, options, session) =>
+    connection.execute({ kind: 'operation', operation, session }, options),
+});
+
+/** The state version rises without a new connection, so a group that is not upgraded is asked again after this time. */
+const recheckMs = 1000;
+
 /** Longest wait of `close` for the end of the session. */
 const closeTimeoutMs = 500;
 
@@ -26,6 +49,9 @@ export class GroupClient {
   readonly #options: GroupClientOptions;
   readonly #sessions: PrefixSessions;
   readonly #closing = new Cancellation();
+  #isUpgraded = false;
+  #checkedMs = -Infinity;
+  #checking: Promise<void> | undefined;
 
   constructor(options: GroupClientOptions) {
     this.#options = options;
@@ -42,7 +68,7 @@ export class GroupClient {
 
   /** @throws ClerkError */
   execute(operation: Operation, deadlineMs: number, signal: CancelSignal | undefined): Promise<Result> {
-    if (operation.kind !== 'get') return this.#execute(operation, deadlineMs, signal);
+    if (operation.kind !== 'get') return this.write(textWrite(operation), deadlineMs, signal);
     const request: Request = { kind: 'operation', operation, session: undefined };
     return this.retryLoop
       .run((connection, options) => connection.execute(request, options), deadlineMs, signal)
@@ -76,54 +102,89 @@ export class GroupClient {
     this.#options.selector.close();
   }
 
-  /** Usually needs to wait neither for the session nor for a sequence, and then avoids the cost of an async function. */
-  #execute(operation: WriteOperation, deadlineMs: number, signal: CancelSignal | undefined): Promise<Result> {
-    const session = this.#sessions.of(operation.key).opened;
+  /**
+   * Usually needs to wait neither for the session nor for a sequence, and then avoids the cost of an async function. A write begins here
+   * again only if none of its attempts can have executed.
+   * @throws ClerkError
+   */
+  write<Reply>(write: Write<Reply>, deadlineMs: number, signal: CancelSignal | undefined): Promise<Reply> {
+    if (write.beforeUpgrade !== undefined && !this.#isUpgraded) {
+      if (this.#options.clock.now() - this.#checkedMs < recheckMs) return write.beforeUpgrade();
+      this.#checking ??= this.#checkUpgrade().finally(() => (this.#checking = undefined));
+      return this.#withDeadline(this.#checking, deadlineMs, signal).then(() =>
+        this.write(write, deadlineMs, signal),
+      );
+    }
+    const session = this.#sessions.of(write.key).opened;
     const sequence = session?.window.take();
     return session === undefined || sequence === undefined
-      ? this.#executeLater(operation, deadlineMs, signal)
-      : this.#executeAs(session, sequence, operation, deadlineMs, signal);
+      ? this.#writeLater(write, deadlineMs, signal)
+      : this.#writeAs(session, sequence, write, deadlineMs, signal);
   }
 
-  async #executeLater(
-    operation: WriteOperation,
+  /** Has no deadline, because all waiting calls share the request. */
+  async #checkUpgrade(): Promise<void> {
+    const attempt: Attempt<Description> = async ({ store }, options) =>
+      store?.describe({ wantsHistoryId: false }, options) ?? noDescription;
+    const description = await this.retryLoop.run(attempt, Infinity, undefined).catch(throwUnsent);
+    this.#isUpgraded = description !== sessionExpired && takesSessions(description);
+    this.#checkedMs = this.#options.clock.now();
+  }
+
+  /** Another cluster may have taken the place of this one. */
+  #onEnded(session: OpenedSession): void {
+    this.#sessions.invalidate(session);
+    this.#isUpgraded = false;
+    this.#checkedMs = -Infinity;
+  }
+
+  async #writeLater<Reply>(
+    write: Write<Reply>,
     deadlineMs: number,
     signal: CancelSignal | undefined,
-  ): Promise<Result> {
-    const chosen = this.#sessions.of(operation.key);
-    const session = chosen.opened ?? (await this.#withDeadline(chosen.current(), deadlineMs, signal));
-    if (chosen !== this.#sessions.of(operation.key)) return this.#execute(operation, deadlineMs, signal);
+  ): Promise<Reply> {
+    const chosen = this.#sessions.of(write.key);
+    let session: OpenedSession;
+    try {
+      session = chosen.opened ?? (await this.#withDeadline(chosen.current(), deadlineMs, signal));
+    } catch (error) {
+      // A user that may write no key gets no session, but can still have a lease.
+      const isDenied = error instanceof ClerkError && error.reason === 'ACCESS_DENIED';
+      if (isDenied && write.beforeUpgrade !== undefined) return write.beforeUpgrade();
+      throw error;
+    }
+    if (chosen !== this.#sessions.of(write.key)) return this.write(write, deadlineMs, signal);
     let sequence = session.window.take();
     try {
       sequence ??= await this.#nextSequence(session, deadlineMs, signal);
     } catch (error) {
       if (error !== sessionReplaced) throw error;
-      return this.#execute(operation, deadlineMs, signal);
+      return this.write(write, deadlineMs, signal);
     }
-    return this.#executeAs(session, sequence, operation, deadlineMs, signal);
+    return this.#writeAs(session, sequence, write, deadlineMs, signal);
   }
 
-  #executeAs(
+  #writeAs<Reply>(
     session: OpenedSession,
     sequence: number,
-    operation: WriteOperation,
+    write: Write<Reply>,
     deadlineMs: number,
     signal: CancelSignal | undefined,
-  ): Promise<Result> {
+  ): Promise<Reply> {
     // The acknowledged sequence may have changed before each attempt.
-    const attempt: Attempt<Result> = (connection, options) =>
-      connection.execute({ kind: 'operation', operation, session: sessionFor(session, sequence) }, options);
+    const attempt: Attempt<Reply> = (connection, options) =>
+      write.send(connection, options, sessionFor(session, sequence));
     // Settled also after a failure: once the sequence is acknowledged, copies still in flight cannot execute any more (R8).
-    return this.retryLoop.run(attempt, deadlineMs, signal).then(
+    return this.retryLoop.run(attempt, deadlineMs, signal, write.closing).then(
       (result) => {
         session.window.settle(sequence);
         if (result !== sessionExpired) return result;
-        this.#sessions.invalidate(session);
-        return this.#execute(operation, deadlineMs, signal);
+        this.#onEnded(session);
+        return this.write(write, deadlineMs, signal);
       },
       (error: unknown) => {
         session.window.settle(sequence);
-        if (error instanceof ClerkError && error.kind === 'session-ended') this.#sessions.invalidate(session);
+        if (error instanceof ClerkError && error.kind === 'session-ended') this.#onEnded(session);
         throw error;
       },
     );

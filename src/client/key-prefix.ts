@@ -33,7 +33,10 @@ export class KeyPrefix {
   keys(keys: Keys): Keys {
     if (typeof keys === 'string') return this.#add(keys);
     const from = this.#add(keys.from ?? '');
-    if ('prefix' in keys) return { prefix: this.#add(keys.prefix), from };
+    if ('prefix' in keys) {
+      const to = keys.to ?? openEnd;
+      return { prefix: this.#add(keys.prefix), from, to: to === openEnd ? to : this.#add(to) };
+    }
     if (keys.to === '') return from;
     return keys.to === openEnd ? { prefix: this.text, from } : { from, to: this.#add(keys.to) };
   }
@@ -93,10 +96,8 @@ export class KeyPrefix {
 
   #step(step: Step): Step {
     if ('put' in step) return { ...step, binaryKey: this.#addToBytes(step.binaryKey ?? step.put) };
-    if (!('delete' in step)) return { get: this.keys(step.get) };
-    return step.binaryKey
-      ? { ...step, binaryKey: this.#addToBytes(step.binaryKey) }
-      : { delete: this.keys(step.delete) };
+    if (step.binaryKey) return { ...step, binaryKey: this.#addToBytes(step.binaryKey) };
+    return 'delete' in step ? { delete: this.keys(step.delete) } : { get: this.keys(step.get) };
   }
 
   #remove({ key, binaryKey }: Named): Named {

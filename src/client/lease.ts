@@ -18,7 +18,7 @@ const longestMs = 20 * 24 * 60 * 60_000;
 /** How long a lease lasts at least after a renewal. */
 export const renewedMs = (ttlSeconds: number): number => Math.min(ttlSeconds * 1000, longestMs);
 
-const isNotFound = (error: unknown): boolean =>
+export const isLeaseNotFound = (error: unknown): boolean =>
   error instanceof ClerkError && error.reason === 'LEASE_NOT_FOUND';
 
 /** A time to live that keys share. The clerk renews it until `end` is called. The store deletes its keys when it ends. */
@@ -50,7 +50,7 @@ export class Lease {
     try {
       await this.#options.revoke();
     } catch (error) {
-      if (!isNotFound(error)) throw error;
+      if (!isLeaseNotFound(error)) throw error;
     }
   }
 
@@ -63,9 +63,10 @@ export class Lease {
     const { clock, renew, requestedMs } = this.#options;
     const ttlMs = renewedMs(this.ttlSeconds);
     const isOver = () => this.#ended.signal.aborted;
-    for (let endMs = requestedMs + ttlMs; !isOver();) {
-      await clock.sleep(Math.min(ttlMs / 3, Math.max(0, endMs - clock.now())), this.#ended.signal);
-      const sentMs = clock.now();
+    for (let sentMs = requestedMs, endMs = requestedMs + ttlMs; !isOver();) {
+      // The pause counts from the last request, because a slow response has used up a part of the lease.
+      await clock.sleep(Math.max(0, Math.min(sentMs + ttlMs / 3, endMs) - clock.now()), this.#ended.signal);
+      sentMs = clock.now();
       if (isOver()) return;
       try {
         if (sentMs < endMs) await renew(endMs - sentMs);
@@ -73,7 +74,7 @@ export class Lease {
         endMs = sentMs + ttlMs;
       } catch (error) {
         // After another failure, the end of the lease decides.
-        if (isNotFound(error)) this.#ended.abort();
+        if (isLeaseNotFound(error)) this.#ended.abort();
       }
     }
   }

@@ -2,10 +2,10 @@ import { withDeadline } from '../runtime/abort.js';
 import type { Clock } from '../runtime/clock.js';
 import * as check from './arguments.js';
 import { ClerkError } from './errors.js';
-import type { Lease } from './lease.js';
+import { isLeaseNotFound, type Lease } from './lease.js';
 import type { CallLimits } from './retry-loop.js';
 import { wasNotRepeated, type StoreClient } from './store-client.js';
-import type { Bytes, Entry, StorePosition } from './store.js';
+import type { Bytes, Entry, Query, StorePosition } from './store.js';
 import { isHistoryLost } from './watched-cluster.js';
 
 export interface LockOptions extends CallLimits {
@@ -18,6 +18,14 @@ export interface LockOptions extends CallLimits {
 /** Every key below the name of a lock counts as a request for it. */
 export const requestsOf = (name: string) => ({ prefix: `${name}/` });
 
+const lineThrough = (name: string, createdThrough: number): Omit<Query, 'limit'> => ({
+  keys: requestsOf(name),
+  createdThrough,
+  revision: undefined,
+  keysOnly: true,
+});
+
+const holderSearchMs = 250;
 /** Most locks are released within this time, and then cost no watch. */
 const watchDelayMs = 100;
 const watchRetryMs = 1000;
@@ -92,13 +100,15 @@ export async function tryLock(
   const contender = new Contender(store, store.options.clock, name, { ...options, timeoutMs }, 'gives-up');
   for (;;) {
     const lock = await contender.request();
-    if (lock !== undefined || contender.holder !== undefined) return lock;
+    if (lock !== undefined || contender.predecessor !== undefined) return lock;
   }
 }
 
 class Contender {
-  /** The key that had the lock when the line was last read, unless that was the contender's own. */
-  holder: string | undefined;
+  /** The request before the contender's own when the line was last read. */
+  predecessor: Entry | undefined;
+  /** The key that has the lock, if it is known. */
+  #holder: string | undefined;
   readonly #deadlineMs: number;
 
   constructor(
@@ -124,10 +134,22 @@ class Contender {
       const turn = this.#turn(lease, waiting.signal);
       lock = await withDeadline(turn, { clock, deadlineMs, signal }, (kind) => this.#notAcquired(kind));
       return lock;
+    } catch (error) {
+      const hasTimedOut = error instanceof ClerkError && error.kind === 'timed-out';
+      if (!hasTimedOut || this.predecessor === undefined) throw error;
+      this.#holder ??= await this.#findHolder(this.predecessor);
+      throw this.#notAcquired('timed-out');
     } finally {
       waiting.abort();
       if (lock === undefined) await this.#withdraw(lease);
     }
+  }
+
+  /** Only an error message needs the holder, so a failure is ignored. */
+  async #findHolder({ createRevision }: Entry): Promise<string | undefined> {
+    const query = { ...lineThrough(this.name, createRevision), limit: 1 };
+    const page = await this.store.query(query, { timeoutMs: holderSearchMs }).catch(() => undefined);
+    return page?.entries[0]?.key;
   }
 
   /** A revocation that takes too long continues in the background. If it fails, the lease expires. */
@@ -152,7 +174,7 @@ class Contender {
     return new Lock(this.store, lease, request);
   }
 
-  /** Returns undefined if the outcome is unknown. The end of the lease then removes the key, or prevents it. */
+  /** Returns undefined if the lease has expired, or the outcome is unknown. The end of the lease then removes the key, or prevents it. */
   async #enqueue(lease: Lease): Promise<Request | undefined> {
     const key = `${this.name}/${BigInt(lease.id).toString(16)}`;
     const put = { put: key, value: this.options.value ?? '', leaseId: lease.id };
@@ -160,7 +182,7 @@ class Contender {
       const { revision } = await this.store.transact({ then: [put] });
       return { key, revision };
     } catch (error) {
-      if (wasNotRepeated(error)) return undefined;
+      if (wasNotRepeated(error) || isLeaseNotFound(error)) return undefined;
       throw error;
     }
   }
@@ -170,16 +192,14 @@ class Contender {
    * has ended meanwhile, and another process can have the lock.
    */
   async #untilFirst({ key, revision }: Request, signal: AbortSignal): Promise<boolean> {
-    const query = { keys: requestsOf(this.name), limit: 0, revision: undefined, keysOnly: true };
+    const query = { ...lineThrough(this.name, revision), reverse: true, limit: 2 };
     for (;;) {
       // Only the limits of the lock end the wait, however long the cluster is unavailable.
       const page = await this.store.query(query, { signal, timeoutMs: Infinity });
-      const line = page.entries
-        .filter((entry) => entry.createRevision <= revision)
-        .sort((one, other) => other.createRevision - one.createRevision);
-      const [own, before] = line;
+      const [own, before] = page.entries;
       if (own?.key !== key || own.createRevision !== revision) return false;
-      this.holder = before && line.at(-1)?.key;
+      this.predecessor = before;
+      this.#holder = page.hasMore ? undefined : before?.key;
       if (before === undefined || this.ifTaken === 'gives-up') return before === undefined;
       await untilDeleted(this.store, before.key, page, signal);
     }
@@ -194,11 +214,11 @@ class Contender {
   }
 
   #obstacle(): string {
-    if (this.holder === undefined) return '';
+    if (this.#holder === undefined) return '';
     const { prefix } = requestsOf(this.name);
-    const isRequest = /^[\da-f]+$/.test(this.holder.slice(prefix.length));
+    const isRequest = /^[\da-f]+$/.test(this.#holder.slice(prefix.length));
     const advice = isRequest ? '' : `; every key below ${JSON.stringify(prefix)} counts as a request for it`;
-    return `, which the key ${JSON.stringify(this.holder)} holds${advice}`;
+    return `, which the key ${JSON.stringify(this.#holder)} holds${advice}`;
   }
 }
 

@@ -5,6 +5,7 @@
 import { toBinaryString } from '../runtime/bytes.js';
 import type { ClientSession, OpenedSession } from '../state/client-session.js';
 import { quotaCountLimit } from '../state/limits.js';
+import type { Bytes } from './store.js';
 
 /** Ends the wait for a sequence. The write was not sent, and must choose its session again. */
 export const sessionReplaced = new Error('the session was replaced');
@@ -27,8 +28,8 @@ export class PrefixSessions {
     return this.#all.flatMap(({ opened }) => opened ?? []);
   }
 
-  of(key: string): ClientSession {
-    if (this.#held.length === 0) return this.#usual;
+  of(key: Bytes | undefined): ClientSession {
+    if (this.#held.length === 0 || key === undefined) return this.#usual;
     const binaryKey = toBinaryString(Buffer.from(key));
     return this.#held.find(({ prefix }) => binaryKey.startsWith(prefix))?.session ?? this.#usual;
   }

@@ -35,12 +35,12 @@ interface Identity {
 }
 
 /** Calls share an identification, so one with a short timeout must not end it. */
-const shortestProbeMs = 1000;
+export const shortestProbeMs = 1000;
 
 const lacksService = (error: unknown): boolean =>
   error instanceof CallError && error.code === 'UNIMPLEMENTED' && error.reason === 'UNKNOWN';
 
-const noResponse = (reason: 'aborted' | 'timed-out'): CallError =>
+export const noResponse = (reason: 'aborted' | 'timed-out'): CallError =>
   reason === 'aborted'
     ? notExecuted('cancelled before it was sent')
     : new CallError({ code: 'DEADLINE_EXCEEDED', reason: 'NOT_PROPOSED', message: 'Deadline exceeded' });
@@ -66,6 +66,7 @@ export class ProductSwitch {
   ) {}
 
   readonly store: StoreConnection = {
+    describe: this.#route(({ store }) => store.describe),
     query: this.#route(({ store }) => store.query),
     transact: this.#route(({ store }) => store.transact),
     grantLease: this.#route(({ store }) => store.grantLease),

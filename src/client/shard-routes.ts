@@ -6,10 +6,15 @@ import type { Operation, Result } from '../state/operation.js';
 import { partAt, pauseAfterMs } from '../state/shards/search.js';
 import type { ClientMap, GroupAddresses, Location } from './endpoint-selector.js';
 import { ClerkError } from './errors.js';
-import type { GroupClient } from './group-client.js';
+import { textWrite, type GroupClient, type Write } from './group-client.js';
+import type { Bytes } from './store.js';
 
-/** Without a group, the client uses the clerk's own endpoints, whose replicas pass its operations on. @throws RangeError */
-export type OpenGroup = (group?: GroupAddresses) => GroupClient;
+/**
+ * Without a group, the client uses the clerk's own endpoints, whose replicas pass its operations on.
+ * @param isRelayed the client uses those endpoints too, but has its sessions in the group
+ * @throws RangeError
+ */
+export type OpenGroup<Client = GroupClient> = (group?: GroupAddresses, isRelayed?: boolean) => Client;
 
 interface Search {
   readonly key: string;
@@ -17,6 +22,9 @@ interface Search {
 }
 
 interface Route {
+  readonly group?: GroupAddresses;
+  /** For writes while the group is not reachable. */
+  relayed?: GroupClient;
   /** Undefined if the addresses cannot be used. */
   readonly client: GroupClient | undefined;
   isReachable: boolean;
@@ -33,7 +41,12 @@ const trustedMs = 2000;
 const readLimitMs = 3000;
 
 export const isNotHere = (error: unknown): boolean =>
-  error instanceof ClerkError && error.reason === 'NOT_HERE';
+  error instanceof ClerkError && error.reason === 'NOT_HERE' && error.outcome === 'not-executed';
+
+const groupOfLeases = 1;
+
+const directClientOf = (route: Route): GroupClient | undefined =>
+  route.isReachable ? route.client : undefined;
 
 /** Sends the operations of a clerk to the groups that own their keys. */
 export class ShardRoutes {
@@ -55,15 +68,52 @@ export class ShardRoutes {
   }
 
   /** @throws ClerkError */
-  async execute(operation: Operation, deadlineMs: number, signal: CancelSignal | undefined): Promise<Result> {
+  execute(operation: Operation, deadlineMs: number, signal: CancelSignal | undefined): Promise<Result> {
+    const send = (route: Route, endMs: number): Promise<Result> => {
+      const direct = directClientOf(route);
+      if (direct !== undefined) return direct.execute(operation, endMs, signal);
+      const passOn = (): Promise<Result> =>
+        (this.#indirect ??= this.open()).execute(operation, endMs, signal);
+      if (operation.kind === 'get') return passOn();
+      return this.#relayed(route).write({ ...textWrite(operation), beforeUpgrade: passOn }, endMs, signal);
+    };
+    return this.#atOwner(
+      operation.key,
+      send,
+      operation.kind === 'get' ? readLimitMs : Infinity,
+      deadlineMs,
+      signal,
+    );
+  }
+
+  /** @throws ClerkError */
+  write<Reply>(write: Write<Reply>, deadlineMs: number, signal: CancelSignal | undefined): Promise<Reply> {
+    const send = (route: Route): Promise<Reply> =>
+      (directClientOf(route) ?? this.#relayed(route)).write(write, deadlineMs, signal);
+    return this.#atOwner(write.key, send, Infinity, deadlineMs, signal);
+  }
+
+  #relayed(route: Route): GroupClient {
+    return (route.relayed ??= this.open(route.group, true));
+  }
+
+  /** @param limitMs after which the request starts again */
+  async #atOwner<Reply>(
+    keyBytes: Bytes | undefined,
+    send: (route: Route, endMs: number) => Promise<Reply>,
+    limitMs: number,
+    deadlineMs: number,
+    signal: CancelSignal | undefined,
+  ): Promise<Reply> {
     const { clock } = this;
-    const [key, startMs] = [toBinaryString(Buffer.from(operation.key)), clock.now()];
+    const [key, startMs] = [toBinaryString(Buffer.from(keyBytes ?? '')), clock.now()];
     const ended = (reason: 'aborted' | 'timed-out'): Error =>
       this.home.retryLoop.incompleteCallError(reason, 'no');
     let owner: number | undefined;
     for (;;) {
       if (this.#isClosed || signal?.aborted) throw ended('aborted');
       if (clock.now() >= deadlineMs) throw ended('timed-out');
+      if (keyBytes === undefined) owner = groupOfLeases;
       const route = this.#routeTo(owner ?? (this.#map && partAt(this.#map.shards, key).group));
       const check =
         clock.now() - route.checkedMs > trustedMs ? (route.check ??= this.#check(route)) : undefined;
@@ -71,12 +121,12 @@ export class ShardRoutes {
         await withDeadline(check, { clock, deadlineMs, signal }, ended);
         continue;
       }
-      const client = (route.isReachable ? route.client : undefined) ?? (this.#indirect ??= this.open());
-      const endMs = operation.kind === 'get' ? Math.min(deadlineMs, clock.now() + readLimitMs) : deadlineMs;
+      const { isReachable } = route;
+      const endMs = Math.min(deadlineMs, clock.now() + limitMs);
       route.runningCalls += 1;
       try {
-        const result = await client.execute(operation, endMs, signal);
-        if (client === route.client) route.checkedMs = clock.now();
+        const result = await send(route, endMs);
+        if (isReachable) route.checkedMs = clock.now();
         return result;
       } catch (error) {
         const isCutShort = endMs < deadlineMs && error instanceof ClerkError && error.kind === 'timed-out';
@@ -84,7 +134,11 @@ export class ShardRoutes {
         const pauseMs = pauseAfterMs(clock.now() - startMs);
         owner = isCutShort
           ? undefined
-          : await withDeadline(this.#findOwner(route, key, pauseMs), { clock, deadlineMs, signal }, ended);
+          : await withDeadline(
+              this.#findOwner(isReachable ? route : this.#home, key, pauseMs),
+              { clock, deadlineMs, signal },
+              ended,
+            );
       } finally {
         route.runningCalls -= 1;
       }
@@ -93,7 +147,10 @@ export class ShardRoutes {
 
   async close(): Promise<void> {
     this.#isClosed = true;
-    const clients = [this.#indirect, ...Array.from(this.#routes.values(), ({ client }) => client)];
+    const clients = [
+      this.#indirect,
+      ...[...this.#routes.values()].flatMap(({ client, relayed }) => [client, relayed]),
+    ];
     await Promise.all(clients.map(async (client) => client?.close()));
   }
 
@@ -102,6 +159,7 @@ export class ShardRoutes {
       number === this.#homeGroup ? undefined : this.#map?.groups.find((one) => one.number === number);
     if (group === undefined) return this.#home;
     const route = this.#routes.get(group.clusterId) ?? {
+      group,
       client: this.#tryOpen(group),
       isReachable: true,
       checkedMs: -Infinity,
@@ -170,10 +228,11 @@ export class ShardRoutes {
   /** A client would try to connect to a removed group for ever. */
   #closeUnused(): void {
     const used = new Set(this.#map?.groups.map(({ clusterId }) => clusterId));
-    for (const [clusterId, { client, runningCalls }] of this.#routes) {
+    for (const [clusterId, { client, relayed, runningCalls }] of this.#routes) {
       if (used.has(clusterId) || runningCalls > 0) continue;
       this.#routes.delete(clusterId);
       void client?.close();
+      void relayed?.close();
     }
   }
 }

@@ -4,31 +4,41 @@ import { anySignal, isAborted, shareable } from '../runtime/abort.js';
 import type { CancelSignal } from '../runtime/cancellation.js';
 import type { Clock } from '../runtime/clock.js';
 import type { Random } from '../runtime/random.js';
+import type { BaseClerk } from './base-clerk.js';
 import type { EndpointSelector, ReplicaConnection } from './endpoint-selector.js';
 import { ClerkError } from './errors.js';
+import type { Write } from './group-client.js';
 import { KeyPrefix } from './key-prefix.js';
-import { Lease } from './lease.js';
+import { isLeaseNotFound, Lease, renewedMs } from './lease.js';
 import { sessionExpired, type CallLimits, type RetryLoop } from './retry-loop.js';
 import { backoffMs, isResponseTooLarge, retryDecision } from './retry-policy.js';
-import type {
-  Bytes,
-  Change,
-  Condition,
-  Entry,
-  Keys,
-  Page,
-  Query,
-  StoreConnection,
-  StorePosition,
-  Transaction,
-  TransactionResult,
-  WatchedChanges,
+import { routedKeyOf } from './store-wire.js';
+import {
+  hasWrites,
+  type Bytes,
+  type Change,
+  type Condition,
+  type Description,
+  type Entry,
+  type Keys,
+  type Page,
+  type Query,
+  type StoreConnection,
+  type StorePosition,
+  type Transaction,
+  type TransactionResult,
+  type WatchedChanges,
 } from './store.js';
 import { WatchedCluster } from './watched-cluster.js';
 
 export interface StoreClientOptions {
   readonly selector: EndpointSelector;
   readonly retryLoop: RetryLoop;
+  /**
+   * Without them, writes have request ids, as those of earlier releases do.
+   * @internal
+   */
+  readonly sessions?: Pick<BaseClerk, 'write'>;
   readonly clock: Clock;
   /** For request ids. */
   readonly random: Random;
@@ -72,11 +82,26 @@ interface StreamOptions {
   readonly onOpen?: (() => Promise<void>) | undefined;
 }
 
+type Send<Reply> = (store: StoreConnection, options: CallOptions) => Promise<Reply>;
+
 const notOffered = (): CallError =>
   new CallError({
     code: 'UNIMPLEMENTED',
     reason: 'NOT_AVAILABLE',
     message: 'this operation is not supported by the primary-backup engine',
+  });
+
+function storeOf({ store }: ReplicaConnection): StoreConnection {
+  if (store === undefined) throw notOffered();
+  return store;
+}
+
+/** A replica without memory for a lease rejects the grant before the log, so that says nothing about an earlier attempt. */
+const grantLease = (store: StoreConnection, ttlSeconds: number, options: CallOptions): Promise<string> =>
+  store.grantLease(ttlSeconds, options).catch((error: unknown) => {
+    const { reason, message } = toCallError(error);
+    const isInDoubt = reason === 'QUOTA_EXCEEDED' && options.mayHaveExecuted === true;
+    throw isInDoubt ? new CallError({ code: 'UNKNOWN', reason, message }) : error;
   });
 
 /** The calls of a clerk to the versioned store. Each write runs at most once, even if several attempts were sent (R8). */
@@ -108,8 +133,10 @@ export class StoreClient {
       (request: Request, limits?: CallLimits) =>
         this.#call((store, options) => send(store)(request, options), limits);
     return {
-      grant: call(({ grantLease }) => grantLease),
-      revoke: call(({ revokeLease }) => revokeLease),
+      grant: (ttlSeconds: number, limits?: CallLimits) =>
+        this.#write(undefined, (store, options) => grantLease(store, ttlSeconds, options), limits),
+      revoke: (id: string, limits?: CallLimits) =>
+        this.#write(undefined, (store, options) => store.revokeLease(id, options), limits),
       renew: call(({ renewLease }) => renewLease),
       find: call(({ findLease }) => async (id: string, options) => {
         const status = await findLease(id, options);
@@ -120,7 +147,7 @@ export class StoreClient {
   }
 
   /**
-   * @param onCopy called before each attempt that follows one with an unknown outcome
+   * @param onCopy called before each attempt without a session that follows one with an unknown outcome
    * @throws ClerkError
    */
   async transact(
@@ -129,10 +156,13 @@ export class StoreClient {
     onCopy?: () => void,
   ): Promise<TransactionResult> {
     const sent = this.#prefix?.transaction(transaction) ?? transaction;
-    const result = await this.#call((store, options) => {
-      if (options.mayHaveExecuted === true) onCopy?.();
+    const send: Send<TransactionResult> = (store, options) => {
+      if (options.mayHaveExecuted === true && options.session === undefined) onCopy?.();
       return store.transact(sent, options);
-    }, limits);
+    };
+    const result = await (hasWrites(sent)
+      ? this.#write(routedKeyOf(sent), send, limits)
+      : this.#call(send, limits));
     return this.#prefix?.result(result) ?? result;
   }
 
@@ -204,7 +234,9 @@ export class StoreClient {
   async watch(keys: Keys, { fromRevision, signal }: WatchOptions = {}): Promise<AsyncGenerator<Change>> {
     if (fromRevision !== undefined)
       return eachChange(this.#changes(keys, { fromRevision, start: undefined, signal, resumes: true }));
-    const start = await this.position(keys, signal);
+    // In the other order, the id could be that of a history which has replaced the position's.
+    const historyId = await this.#historyId(signal);
+    const start = { ...(await this.position(keys, signal)), historyId };
     return eachChange(
       this.#changes(keys, { fromRevision: start.revision + 1, start, signal, resumes: true }),
     );
@@ -224,14 +256,20 @@ export class StoreClient {
     return this.#changes(keys, { fromRevision: start.revision + 1, start, signal, resumes: false, onOpen });
   }
 
-  async lease(ttlSeconds: number, limits?: CallLimits): Promise<Lease> {
+  async lease(ttlSeconds: number, limits: CallLimits = {}): Promise<Lease> {
     const { grant, renew, revoke } = this.leases;
+    const { clock } = this.#options;
+    const deadlineMs = clock.now() + (limits.timeoutMs ?? this.#options.timeoutMs);
+    let id: string | undefined;
     let requestedMs = 0;
-    // A lease that was granted in vain has no keys, and expires.
-    const id = await this.#untilKnown((remaining) => {
-      requestedMs = this.#options.clock.now();
-      return grant(ttlSeconds, remaining);
-    }, limits);
+    // A lease counts from its request. After a slow response, only a renewal shows that enough of its time is left.
+    while (id === undefined || (ttlSeconds > 0 && clock.now() - requestedMs > renewedMs(ttlSeconds) / 2)) {
+      requestedMs = clock.now();
+      const remaining = { ...limits, timeoutMs: deadlineMs - requestedMs };
+      // A lease that was granted in vain has no keys, and expires.
+      if (id === undefined) id = await this.#untilKnown((rest) => grant(ttlSeconds, rest), remaining);
+      else if (!(await renew(id, remaining).then(() => true, unlessLeaseNotFound))) id = undefined;
+    }
     return new Lease(id, ttlSeconds, {
       ...this.#options,
       requestedMs,
@@ -240,7 +278,7 @@ export class StoreClient {
     });
   }
 
-  /** Repeats a write that does no harm if it runs twice, when etcd has left its outcome unknown. */
+  /** Repeats a write that does no harm if it runs twice, if its outcome is unknown. */
   async #untilKnown<Reply>(
     write: (limits: CallLimits) => Promise<Reply>,
     limits: CallLimits = {},
@@ -257,26 +295,48 @@ export class StoreClient {
     }
   }
 
+  /** @param key see `Write` */
+  #write<Reply>(key: Bytes | undefined, send: Send<Reply>, limits: CallLimits = {}): Promise<Reply> {
+    const { clock, closing, sessions, timeoutMs } = this.#options;
+    if (sessions === undefined) return this.#call(send, limits);
+    const deadlineMs = clock.now() + (limits.timeoutMs ?? timeoutMs);
+    const write: Write<Reply> = {
+      key,
+      closing,
+      send: async (connection, options, { clientId, sequence, acknowledgedThrough }) =>
+        send(storeOf(connection), { ...options, session: `${clientId} ${sequence} ${acknowledgedThrough}` }),
+      beforeUpgrade: () => this.#call(send, { ...limits, timeoutMs: deadlineMs - clock.now() }),
+    };
+    return sessions.write(write, deadlineMs, limits.signal && shareable(limits.signal));
+  }
+
   async #call<Reply>(
-    send: (store: StoreConnection, options: CallOptions) => Promise<Reply>,
+    send: Send<Reply>,
     { timeoutMs = this.#options.timeoutMs, signal }: CallLimits = {},
   ): Promise<Reply> {
     const { clock, closing, random, retryLoop } = this.#options;
     const requestId = random.hex(32);
-    const attempt = async ({ store }: ReplicaConnection, options: CallOptions) => {
-      if (store === undefined) throw notOffered();
-      return send(store, { ...options, requestId });
-    };
+    const attempt = async (connection: ReplicaConnection, options: CallOptions) =>
+      send(storeOf(connection), { ...options, requestId });
     const reply = await retryLoop.run(attempt, clock.now() + timeoutMs, signal && shareable(signal), closing);
     if (reply === sessionExpired) throw new Error('unexpected response from the server: session expired');
     return reply;
+  }
+
+  async #historyId(signal: AbortSignal | undefined): Promise<string> {
+    const describe: Send<Description> = (store, options) => store.describe({ wantsHistoryId: true }, options);
+    return (await this.#call(describe, signal && { signal })).historyId;
   }
 
   /** Goes on at another replica when a stream ends, without a gap and without a change twice. */
   async *#changes(keys: Keys, options: StreamOptions): AsyncGenerator<WatchedChanges> {
     const { start, signal, resumes } = options;
     const sent = this.#prefix?.keys(keys) ?? keys;
-    const cluster = new WatchedCluster(start, () => this.position(keys, signal));
+    const cluster = new WatchedCluster(
+      start,
+      () => this.position(keys, signal),
+      resumes ? () => this.#historyId(signal) : undefined,
+    );
     const { clock, closing, selector } = this.#options;
     const ended = signal === undefined ? undefined : anySignal(shareable(signal), closing);
     const either = ended?.signal ?? closing;
@@ -293,6 +353,7 @@ export class StoreClient {
     try {
       while (!isOver()) {
         const { store } = await cursor.connection();
+        const openedMs = clock.now();
         try {
           if (store === undefined) throw notOffered();
           for await (const watched of store.watch({ keys: sent, fromRevision }, { signal: either, onOpen })) {
@@ -306,6 +367,7 @@ export class StoreClient {
           if (isAborted(either)) return;
           if (cause instanceof ClerkError) throw cause;
           const error = toCallError(cause);
+          if (clock.now() - openedMs > settledStreamMs) unfragmentedRetries = 0;
           if (isResponseTooLarge(error) && unfragmentedRetries < unfragmentedRetriesLimit) {
             unfragmentedRetries += 1;
             continue;
@@ -325,9 +387,15 @@ async function* eachChange(stream: AsyncIterable<WatchedChanges>): AsyncGenerato
   for await (const { changes } of stream) yield* changes;
 }
 
-/** Whether a write has ended before its timeout, because etcd could have executed it twice. */
+/** Whether a write has ended before its timeout, because a retry could have executed it twice. */
 export const wasNotRepeated = (error: unknown): boolean =>
-  error instanceof ClerkError && error.kind === 'timed-out' && error.reason === 'OUTCOME_UNKNOWN';
+  error instanceof ClerkError &&
+  (error.kind === 'session-ended' || (error.kind === 'timed-out' && error.reason === 'OUTCOME_UNKNOWN'));
+
+function unlessLeaseNotFound(error: unknown): false {
+  if (!isLeaseNotFound(error)) throw error;
+  return false;
+}
 
 const isInFuture = (error: unknown): boolean =>
   error instanceof ClerkError && error.reason === 'REVISION_IN_FUTURE';
@@ -337,6 +405,8 @@ const refused = ({ message, reason }: CallError, { failures }: EndpointSelector)
 
 /** etcd does not fragment events that are ready before it has confirmed their watch. That is a race, so the next stream rarely fails too. */
 const unfragmentedRetriesLimit = 5;
+/** After this time, such a response is that of another watch on the same stream. */
+const settledStreamMs = 10_000;
 
 /** After a page below this size, a list that had to shorten its pages lengthens them again. */
 const smallPageBytes = 1024 * 1024;

@@ -7,10 +7,11 @@ import {
   type WatchRequest,
   type WatchResponse,
 } from '../../gen/etcdserverpb/rpc.js';
-import type { Call, CallOptions } from '../rpc/call.js';
+import { KVServiceService } from '../../gen/synod/kv/v1/kv.js';
+import type { Call, CallOptions, OpenDuplex } from '../rpc/call.js';
 import { CallError } from '../rpc/call-error.js';
-import { duplexCall, unaryCall } from '../rpc/channel.js';
-import type { StoreConnection } from './store.js';
+import { duplexCall, streamWith, unaryCall } from '../rpc/channel.js';
+import { noDescription, type StoreConnection } from './store.js';
 import {
   changesFromWire,
   leaseFromWire,
@@ -44,6 +45,9 @@ export const transportOver = (channel: Client): StoreTransport => ({
     duplexCall(channel, method, [request], requiresLeader, signal, timeoutMs),
 });
 
+export const watchStreamsOver = (channel: Client): OpenDuplex<WatchRequest, WatchResponse> =>
+  streamWith(channel, watches.watch, requiresLeader);
+
 export type OpenWatch = (
   request: WatchRequest,
   signal: CallOptions['signal'],
@@ -65,7 +69,13 @@ export function storeOver(
       else yield changes;
     }
   };
+  const describe = call(KVServiceService.describe);
   return {
+    describe: (request, options) =>
+      describe(request, options).catch((error: unknown) => {
+        if (error instanceof CallError && error.code === 'UNIMPLEMENTED') return noDescription;
+        throw error;
+      }),
     query: async (query, options) => pageFromWire(await range(queryToWire(query), options)),
     transact: async (transaction, options) =>
       transactionFromWire(await txn(transactionToWire(transaction), options)),

@@ -18,12 +18,12 @@ import {
 } from '../../gen/etcdserverpb/rpc.js';
 import { Event_EventType as EventType, type Event, type KeyValue } from '../../gen/mvccpb/kv.js';
 import { CallError, type CallCode, type CallReason } from '../rpc/call-error.js';
+import { comparedFields } from './conditions.js';
 import {
   Entry,
   type Bytes,
   type Change,
   type Comparison,
-  type Condition,
   type Keys,
   type LeaseStatus,
   type Page,
@@ -53,13 +53,35 @@ function endOfPrefix(prefix: string): Buffer {
   return end;
 }
 
+const earlierEnd = (one: Buffer, other: Buffer): Buffer =>
+  one.equals(zero) || (!other.equals(zero) && other.compare(one) < 0) ? other : one;
+
 function rangeOf(keys: Keys): { readonly key: Buffer; readonly rangeEnd: Buffer } {
   if (typeof keys === 'string') return { key: Buffer.from(keys), rangeEnd: noBytes };
   const from = Buffer.from(keys.from ?? '');
   const lowest = 'prefix' in keys ? Buffer.from(keys.prefix) : noBytes;
   const start = from.compare(lowest) < 0 ? lowest : from;
-  const rangeEnd = 'prefix' in keys ? endOfPrefix(keys.prefix) : Buffer.from(keys.to);
+  const rangeEnd =
+    'prefix' in keys
+      ? earlierEnd(endOfPrefix(keys.prefix), Buffer.from(keys.to ?? '\0'))
+      : Buffer.from(keys.to);
   return { key: start.length === 0 ? zero : start, rangeEnd };
+}
+
+function rangeOfStep(step: Step): ReturnType<typeof rangeOf> {
+  if ('put' in step) return { key: bytesOf(step.binaryKey ?? step.put), rangeEnd: noBytes };
+  if (step.binaryKey) return { key: bytesOf(step.binaryKey), rangeEnd: noBytes };
+  return rangeOf('delete' in step ? step.delete : step.get);
+}
+
+/** Returns a key by which the group of a transaction is found. An empty range belongs to no group. */
+export function routedKeyOf(transaction: Transaction): Bytes | undefined {
+  for (const step of [...transaction.then, ...(transaction.else ?? [])]) {
+    const { key, rangeEnd } = rangeOfStep(step);
+    if (rangeEnd.length === 0 || rangeEnd.equals(zero) || key.compare(rangeEnd) < 0) return key;
+  }
+  const [condition] = transaction.if ?? [];
+  return condition?.binaryKey ?? condition?.key;
 }
 
 const keyOf = (key: Buffer): Pick<Entry, 'key' | 'binaryKey'> =>
@@ -91,11 +113,11 @@ export const queryToWire = (query: Query): RangeRequest => ({
   countOnly: query.countOnly ?? false,
   serializable: query.serializable ?? false,
   sortOrder: query.reverse ? SortOrder.DESCEND : SortOrder.NONE,
-  sortTarget: SortTarget.KEY,
+  sortTarget: query.createdThrough === undefined ? SortTarget.KEY : SortTarget.CREATE,
   minModRevision: 0n,
   maxModRevision: 0n,
   minCreateRevision: 0n,
-  maxCreateRevision: 0n,
+  maxCreateRevision: BigInt(query.createdThrough ?? 0),
 });
 
 export const positionFromWire = (header: RangeResponse['header']): StorePosition => ({
@@ -117,28 +139,35 @@ const compareResults = {
   '>': CompareResult.GREATER,
 };
 
-function conditionToWire(condition: Condition | Comparison): Compare {
+const numberTargets = {
+  revision: [CompareTarget.MOD, 'modRevision'],
+  createRevision: [CompareTarget.CREATE, 'createRevision'],
+  version: [CompareTarget.VERSION, 'version'],
+} as const;
+
+type AnyCondition = Pick<Comparison, 'key' | 'binaryKey' | 'operator'> &
+  Partial<Record<keyof typeof numberTargets, number> & { exists: boolean; value: Bytes }>;
+
+function conditionToWire(condition: AnyCondition): Compare[] {
   const range = { key: bytesOf(condition.binaryKey ?? condition.key), rangeEnd: noBytes };
-  if ('exists' in condition) {
-    const result = condition.exists ? CompareResult.GREATER : CompareResult.EQUAL;
-    return { ...range, result, target: CompareTarget.VERSION, targetUnion: { $case: 'version', value: 0n } };
-  }
-  const { operator = '=' }: Comparison = condition;
-  const common = { ...range, result: compareResults[operator] };
-  if ('value' in condition) {
-    const value = bytesOf(condition.value);
-    return { ...common, target: CompareTarget.VALUE, targetUnion: { $case: 'value', value } };
-  }
-  if ('revision' in condition) {
-    const value = BigInt(condition.revision);
-    return { ...common, target: CompareTarget.MOD, targetUnion: { $case: 'modRevision', value } };
-  }
-  if ('createRevision' in condition) {
-    const value = BigInt(condition.createRevision);
-    return { ...common, target: CompareTarget.CREATE, targetUnion: { $case: 'createRevision', value } };
-  }
-  const value = BigInt(condition.version);
-  return { ...common, target: CompareTarget.VERSION, targetUnion: { $case: 'version', value } };
+  const common = { ...range, result: compareResults[condition.operator ?? '='] };
+  return comparedFields(condition).map((field): Compare => {
+    if (field === 'exists') {
+      const result = condition.exists ? CompareResult.GREATER : CompareResult.EQUAL;
+      return {
+        ...range,
+        result,
+        target: CompareTarget.VERSION,
+        targetUnion: { $case: 'version', value: 0n },
+      };
+    }
+    if (field === 'value') {
+      const value = bytesOf(condition.value ?? '');
+      return { ...common, target: CompareTarget.VALUE, targetUnion: { $case: 'value', value } };
+    }
+    const [target, $case] = numberTargets[field];
+    return { ...common, target, targetUnion: { $case, value: BigInt(condition[field] ?? 0) } };
+  });
 }
 
 function stepToWire(step: Step): RequestOp {
@@ -154,16 +183,18 @@ function stepToWire(step: Step): RequestOp {
     return { request: { $case: 'requestPut', value } };
   }
   if ('delete' in step) {
-    const range = step.binaryKey ? { key: bytesOf(step.binaryKey), rangeEnd: noBytes } : rangeOf(step.delete);
-    const value = { ...range, prevKv: false };
+    const value = { ...rangeOfStep(step), prevKv: false };
     return { request: { $case: 'requestDeleteRange', value } };
   }
-  const value = queryToWire({ keys: step.get, limit: 0, revision: undefined, keysOnly: false });
+  const value = {
+    ...queryToWire({ keys: '', limit: 0, revision: undefined, keysOnly: false }),
+    ...rangeOfStep(step),
+  };
   return { request: { $case: 'requestRange', value } };
 }
 
 export const transactionToWire = (transaction: Transaction): TxnRequest => ({
-  compare: (transaction.if ?? []).map(conditionToWire),
+  compare: (transaction.if ?? []).flatMap(conditionToWire),
   success: transaction.then.map(stepToWire),
   failure: (transaction.else ?? []).map(stepToWire),
 });

@@ -7,8 +7,8 @@ export type Bytes = string | Uint8Array;
 /** One key, all keys with a prefix, or those from one up to another, in the order of their bytes. */
 export type Keys =
   | string
-  /** With `from`, without the keys before it. */
-  | { readonly prefix: string; readonly from?: string }
+  /** With `from` or `to`, only the keys that are also within these bounds. */
+  | { readonly prefix: string; readonly from?: string; readonly to?: string }
   | { readonly from: string; readonly to: string };
 
 export interface EntryFields {
@@ -65,7 +65,7 @@ interface ComparedKey {
   readonly binaryKey?: Uint8Array;
 }
 
-/** What must hold for a key. */
+/** What must hold for a key. If it has several of these fields, all must hold. An `Entry` compares only its value. */
 export type Condition = ComparedKey &
   (
     | { readonly exists: boolean }
@@ -98,7 +98,11 @@ export type Step =
       /** Replaces `delete`, for one key that is not UTF-8. */
       readonly binaryKey?: Uint8Array;
     }
-  | { readonly get: Keys };
+  | {
+      readonly get: Keys;
+      /** Replaces `get`, for one key that is not UTF-8. */
+      readonly binaryKey?: Uint8Array;
+    };
 
 export interface Transaction {
   /** Default: none. */
@@ -140,12 +144,16 @@ export interface Query {
   readonly countOnly?: boolean;
   readonly reverse?: boolean;
   readonly serializable?: boolean;
+  /** Orders the keys by their creation, and omits those that were created after this revision. */
+  readonly createdThrough?: number;
 }
 
 /** A revision of one cluster. */
 export interface StorePosition {
   /** The number of the cluster in the header of the response. */
   readonly cluster?: string;
+  /** See `Description`. */
+  readonly historyId?: string;
   readonly revision: number;
 }
 
@@ -182,8 +190,21 @@ export interface LeaseStatus {
   readonly keyBytes: readonly Uint8Array[];
 }
 
+/** See `synod.kv.v1.DescribeResponse`. */
+export interface Description {
+  readonly stateVersion: number;
+  readonly historyId: string;
+}
+
+/** Stands for that of etcd, and of the releases up to 0.5.0. */
+export const noDescription: Description = { stateVersion: 0, historyId: '' };
+
+export const hasWrites = (transaction: Transaction): boolean =>
+  [...transaction.then, ...(transaction.else ?? [])].some((step) => 'put' in step || 'delete' in step);
+
 /** The versioned store of one replica. Its calls reject with `CallError`. */
 export interface StoreConnection {
+  readonly describe: Call<{ readonly wantsHistoryId: boolean }, Description>;
   readonly query: Call<Query, Page>;
   readonly transact: Call<Transaction, TransactionResult>;
   /** Returns the id of a lease with this time to live, in seconds. */

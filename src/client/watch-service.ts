@@ -1,36 +1,184 @@
-/** A response of a watch can exceed the limit of a message: one revision can delete any number of keys, and etcd sends up to 1,000. */
-import { WatchService, type WatchRequest, type WatchResponse } from '../../gen/etcdserverpb/rpc.js';
+/** The watches of one connection share a few streams, because a proxy allows only about 100 at a time. */
+import type { WatchCreateRequest, WatchRequest, WatchResponse } from '../../gen/etcdserverpb/rpc.js';
 import type { Event } from '../../gen/mvccpb/kv.js';
-import type { OpenWatch, StoreTransport } from './store-service.js';
+import type { CallError } from '../rpc/call-error.js';
+import { needsLogin } from '../rpc/login.js';
+import type { CancelSignal } from '../runtime/cancellation.js';
+import { notExecuted } from './etcd-errors.js';
+import type { OpenWatch } from './store-service.js';
+import { WatchStream, type StreamMember, type WatchStreamOptions } from './watch-stream-service.js';
 
-/** Requests fragments, and returns responses that end with a whole revision. */
-export const watchInFragments =
-  (transport: StoreTransport): OpenWatch =>
-  (request, signal) =>
-    inWholeRevisions(transport.stream(WatchService.watch, inFragments(request), { signal }));
+export interface SharedWatchesOptions extends WatchStreamOptions {
+  /** Whether a new stream gets a new token after one was rejected. */
+  readonly logsIn?: boolean;
+  readonly isEtcd?: boolean;
+}
+
+/** One watch can end or delay its stream. The others then start again on all streams in turn, which separates them from it. */
+const streamCount = 8;
+/** Of the streams that are blocked, or whose token has expired. They keep their watches, but take no new ones. */
+const retiredLimit = 24;
+
+export class SharedWatches {
+  readonly #streams: (WatchStream | undefined)[] = [];
+  #retired: WatchStream[] = [];
+  #turn = 0;
+
+  constructor(private readonly options: SharedWatchesOptions) {}
+
+  /** Each response ends with a whole revision. */
+  readonly open: OpenWatch = (request, signal) => this.#watch(request, signal);
+
+  async *#watch(
+    { requestUnion }: WatchRequest,
+    signal: CancelSignal | undefined,
+  ): AsyncGenerator<WatchResponse> {
+    if (requestUnion?.$case !== 'createRequest' || signal?.aborted === true) return;
+    const stream = this.#nextStream();
+    const watch = new BufferedWatch(stream, requestUnion.value, this.options.isEtcd === true);
+    signal?.addEventListener('abort', watch.close);
+    try {
+      for (let response = await watch.next(); response !== undefined; response = await watch.next()) {
+        if (this.options.logsIn === true && needsLogin(response.cancelReason)) {
+          this.#retire(stream);
+          throw notExecuted(response.cancelReason);
+        }
+        yield response;
+      }
+    } finally {
+      signal?.removeEventListener('abort', watch.close);
+      watch.close();
+    }
+  }
+
+  #nextStream(): WatchStream {
+    const isIdle = !this.#streams.some((stream) => stream?.isOpen);
+    this.#turn = isIdle ? 0 : (this.#turn + 1) % streamCount;
+    const last = this.#streams[this.#turn];
+    if (last?.isOpen && last.isBlocked) this.#retire(last);
+    else if (last?.isOpen) return last;
+    return (this.#streams[this.#turn] = new WatchStream(this.options, last));
+  }
+
+  #retire(stream: WatchStream): void {
+    const index = this.#streams.indexOf(stream);
+    if (index < 0) return;
+    this.#streams[index] = undefined;
+    this.#retired = [...this.#retired.filter(({ isOpen }) => isOpen), stream];
+    if (this.#retired.length > retiredLimit) this.#retired[0]?.end(notExecuted('the stream was replaced'));
+  }
+}
+
+/** A watch whose consumer is further behind is cancelled, and continues from the history when the consumer has caught up. */
+const unreadLimitBytes = 8 * 1024 * 1024;
+const eventOverheadBytes = 500;
+
+const bytesOfEvent = ({ kv, prevKv }: Event): number =>
+  eventOverheadBytes + 2 * (kv?.key.length ?? 0) + (kv?.value.length ?? 0) + (prevKv?.value.length ?? 0);
+
+const bytesOf = ({ events }: WatchResponse): number =>
+  events.reduce((sum, event) => sum + bytesOfEvent(event), eventOverheadBytes);
 
 /** Returns the response with the revision of its last event in the header. */
-export function atLastEvent(response: WatchResponse): WatchResponse {
-  const revision = response.events.at(-1)?.kv?.modRevision ?? 0n;
-  return { ...response, header: response.header && { ...response.header, revision } };
+function atLastEvent(response: WatchResponse): WatchResponse {
+  const revision = response.events.at(-1)?.kv?.modRevision;
+  return revision === undefined
+    ? response
+    : { ...response, header: response.header && { ...response.header, revision } };
 }
 
-function inFragments(request: WatchRequest): WatchRequest {
-  const { requestUnion } = request;
-  if (requestUnion?.$case !== 'createRequest') return request;
-  return { requestUnion: { ...requestUnion, value: { ...requestUnion.value, fragment: true } } };
-}
+/** Holds the responses of one watch until its consumer takes them. */
+class BufferedWatch implements StreamMember {
+  readonly #unread: WatchResponse[] = [];
+  /** Events of fragments whose revision can continue in the next one. */
+  readonly #held: Event[] = [];
+  #unreadBytes = 0;
+  #startRevision: bigint;
+  #isConfirmed = false;
+  #isPaused = false;
+  #isClosed = false;
+  #failure: CallError | undefined;
+  #wake: (() => void) | undefined;
 
-async function* inWholeRevisions(responses: AsyncIterable<WatchResponse>): AsyncGenerator<WatchResponse> {
-  const held: Event[] = [];
-  for await (const response of responses) {
+  constructor(
+    private readonly stream: WatchStream,
+    private readonly request: WatchCreateRequest,
+    private readonly isEtcd: boolean,
+  ) {
+    this.#startRevision = request.startRevision;
+    this.#subscribe();
+  }
+
+  /** Returns undefined after `close`. @throws CallError */
+  async next(): Promise<WatchResponse | undefined> {
+    while (!this.#isClosed) {
+      const response = this.#unread.shift();
+      if (response !== undefined) {
+        this.#unreadBytes -= bytesOf(response);
+        return response;
+      }
+      if (this.#failure !== undefined) throw this.#failure;
+      if (this.#isPaused) this.#subscribe();
+      await new Promise<void>((resolve) => (this.#wake = resolve));
+    }
+    return undefined;
+  }
+
+  readonly close = (): void => {
+    this.#isClosed = true;
+    this.stream.remove(this);
+    this.#wake?.();
+  };
+
+  onEnd(error: CallError): void {
+    this.#failure = error;
+    this.#wake?.();
+  }
+
+  onResponse(response: WatchResponse): void {
+    if (response.created || response.canceled) {
+      if (response.canceled || !this.#isConfirmed) this.#push(response);
+      if (this.#startRevision === 0n) this.#startAfter(response);
+      this.#isConfirmed = true;
+    } else if (this.#unreadBytes > unreadLimitBytes) {
+      this.#isPaused = true;
+      this.#held.length = 0;
+      this.stream.pause(this);
+    } else {
+      const whole = this.#inWholeRevisions(response);
+      if (whole === undefined) return;
+      this.#startAfter(whole);
+      this.#push(whole);
+    }
+  }
+
+  #inWholeRevisions(response: WatchResponse): WatchResponse | undefined {
+    const held = this.#held;
     for (const event of response.events) held.push(event);
     if (!response.fragment) {
-      yield { ...response, events: held.splice(0) };
-      continue;
+      const whole = { ...response, events: held.splice(0) };
+      // etcd puts its present revision in the header even while a watch catches up, so a watch that resumed from it would miss changes.
+      return this.isEtcd ? atLastEvent(whole) : whole;
     }
     const last = held.at(-1)?.kv?.modRevision;
     const wholeCount = held.findIndex(({ kv }) => kv?.modRevision === last);
-    if (wholeCount > 0) yield atLastEvent({ ...response, events: held.splice(0, wholeCount) });
+    return wholeCount > 0 ? atLastEvent({ ...response, events: held.splice(0, wholeCount) }) : undefined;
+  }
+
+  #startAfter({ header }: WatchResponse): void {
+    if (header !== undefined && header.revision >= this.#startRevision)
+      this.#startRevision = header.revision + 1n;
+  }
+
+  #push(response: WatchResponse): void {
+    this.#unread.push(response);
+    this.#unreadBytes += bytesOf(response);
+    this.#wake?.();
+  }
+
+  /** A response can exceed the limit of a message: one revision can delete any number of keys, and etcd sends up to 1,000 revisions. */
+  #subscribe(): void {
+    this.#isPaused = false;
+    this.stream.subscribe(this, { ...this.request, startRevision: this.#startRevision, fragment: true });
   }
 }

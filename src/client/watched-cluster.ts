@@ -9,10 +9,12 @@ export class WatchedCluster {
   /**
    * @param start undefined if the first stream determines the cluster
    * @param readPosition a linearizable read from the cluster that the clerk uses now; rejects with `ClerkError`
+   * @param readHistoryId likewise. A cluster that has lost its data keeps its id, and can pass the revision of the watch again
    */
   constructor(
     start: StorePosition | undefined,
     private readonly readPosition: () => Promise<StorePosition>,
+    private readonly readHistoryId?: () => Promise<string>,
   ) {
     this.#seen = start;
   }
@@ -29,14 +31,18 @@ export class WatchedCluster {
    */
   async admit(replica: StorePosition): Promise<void> {
     const seen = (this.#seen ??= replica);
+    const historyId = this.readHistoryId && (await this.#read(this.readHistoryId));
+    // During an upgrade, only some replicas report it.
+    if (historyId && seen.historyId && historyId !== seen.historyId) throw clusterChanged();
+    if (historyId) this.#seen = { ...seen, historyId };
     if (continues(replica, seen)) return;
-    if (!continues(await this.#position(), seen)) throw clusterChanged();
+    if (!continues(await this.#read(this.readPosition), seen)) throw clusterChanged();
     if (replica.cluster !== seen.cluster) throw unavailable('the replica belongs to another cluster');
   }
 
-  async #position(): Promise<StorePosition> {
+  async #read<Value>(read: () => Promise<Value>): Promise<Value> {
     try {
-      return await this.readPosition();
+      return await read();
     } catch (error) {
       if (!(error instanceof ClerkError)) throw error;
       const { kind, reason = 'UNKNOWN', message } = error;

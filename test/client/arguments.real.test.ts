@@ -33,6 +33,22 @@ describe('the arguments of a clerk', () => {
     await authority.remove();
   });
 
+  it('rejects fields that contradict each other', async () => {
+    const conditions = [
+      { exists: false, value: '' },
+      { exists: false, revision: 3 },
+      { exists: true, version: 0 },
+      { exists: true, operator: '!=' },
+    ];
+    const transactions = [
+      ...conditions.map((fields) => ({ if: [js({ key: 'k', ...fields })], then: [] })),
+      { then: [{ put: 'k', value: '', delete: 'other' }] },
+      { then: [{ delete: { prefix: 'k', to: '' } }] },
+    ];
+    for (const transaction of transactions)
+      expect(await rejection(clerk.transaction(transaction), ClerkError)).to.include({ kind: 'invalid' });
+  });
+
   const wrongCalls: [string, (closed: Clerk) => Promise<unknown>][] = [
     ['keys.prefix', (closed) => closed.delete(js({ prefix: undefined }))],
     ['keys', (closed) => closed.delete(js({}))],

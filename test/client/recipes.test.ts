@@ -170,12 +170,22 @@ describe('the recipes of a clerk, with a scripted replica', () => {
     replica.grantLease = inTurn('2');
     replica.revokeLease = inTurn<undefined>(unavailable);
     replica.transact = inTurn(committed);
-    replica.query = inTurn<Page>({ ...own, entries: [holder, ...own.entries] }, unavailable);
+    replica.query = inTurn<Page>({ ...own, entries: [...own.entries, holder] }, unavailable);
     const waiting = new Watched(acquireLock(store, clock, 'lock', { ttlSeconds: 600, timeoutMs }));
     await time.pass(10);
     endWatch(unavailable);
     return waiting;
   }
+
+  for (const hasExpired of [false, true])
+    it(`renews a lease whose grant was slow${hasExpired ? ', or replaces it if it has expired' : ''}`, async () => {
+      const grant = inTurn('1', '2');
+      replica.grantLease = () => (clock.now() < 5000 ? Promise.reject(unavailable) : grant());
+      replica.renewLease = inTurn(hasExpired ? failure('NOT_FOUND', 'LEASE_NOT_FOUND') : 3, 3);
+      const granted = store.lease(3);
+      await time.pass(15_000);
+      expect(await granted).to.nested.include({ id: hasExpired ? '2' : '1', 'ended.aborted': false });
+    });
 
   it('waits for a lock through an outage that is longer than the timeout of a call', async () => {
     const waiting = await waitIntoOutage(Infinity);

@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { cp } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Clerk, ClerkError, startReplica, type RunningReplica } from '../../src/index.js';
 import { peerAddressOf } from '../../src/server/addresses.js';
@@ -161,6 +162,32 @@ describe('revisions and watches after a restore', () => {
     await stop(first);
     await start();
     await expectClusterChanged(changes.next());
+  });
+
+  it('ends a watch if a cluster with the same id has passed its revision', async () => {
+    const first = await start();
+    const changes = await newClerk().watch('k');
+    await put(newClerk(), 'lost');
+    await changes.next();
+    await stop(first);
+    await start();
+    for (const value of ['1', '2', '3']) await put(newClerk(), value);
+    await expectClusterChanged(changes.next());
+  });
+
+  it('gives no two clerks one session after a return to an older copy', async () => {
+    const first = await start('first');
+    await newClerk().put('k', '');
+    await stop(first);
+    await cp(at('first'), at('copy'), { recursive: true });
+    const later = await start('first');
+    const [one, other] = [newClerk(), newClerk()];
+    await one.append('k', 'x');
+    await stop(later);
+    await start('copy');
+    await one.get('k');
+    for (const clerk of [other, other, one]) await clerk.append('k', 'x');
+    expect(await one.get('k')).to.equal('xxx');
   });
 
   it('does not continue a watch at another cluster among the endpoints', async () => {

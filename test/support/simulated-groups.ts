@@ -27,6 +27,7 @@ export class SimulatedGroups {
     private readonly engine: EngineName,
     seed: number,
     private readonly earlierStateVersion?: number,
+    private readonly overrides: Partial<VotingClusterOptions> = {},
   ) {
     this.control = new SimulatedCluster({ ...this.#optionsOf('one', 3), seed });
     this.root = this.control.cluster;
@@ -133,6 +134,7 @@ export class SimulatedGroups {
       ...{ checkpointIntervalSlots: 16, logLimits: { slots: 64, bytes: 64 * 1024 }, segmentBytes: 32 * 1024 },
       diskLatency: { syncLimitMs: 10, slowFraction: 0.1, slowSyncLimitMs: 50 },
       ...(earlierStateVersion !== undefined && { earlierStateVersion }),
+      ...this.overrides,
       group: {
         namePrefix: `${name}-`,
         pieceBytes: 4000,

@@ -3,7 +3,7 @@ import type { Stub } from '../../api/table.js';
 import { CallError, toCallError } from '../../rpc/call-error.js';
 import type { Call, CallOptions, DuplexEvents, OpenDuplex } from '../../rpc/call.js';
 import type { StreamHandler } from '../../rpc/handlers.js';
-import { clusterKey, metadataOf, requestIdKey } from '../../rpc/metadata.js';
+import { clusterKey, groupKey, metadataOf, requestIdKey, sessionKey } from '../../rpc/metadata.js';
 import { Cancellation, type CancelSignal } from '../../runtime/cancellation.js';
 import { remoteCall, type MethodEnds } from '../network/calls.js';
 import { remoteDuplex } from '../network/streams.js';
@@ -15,6 +15,8 @@ export interface ClientEnds extends MethodEnds {
   readonly api: () => SimulatedApi;
   /** Whether the engine offers the etcd API. */
   readonly hasEtcd: boolean;
+  /** See `groupKey`. */
+  readonly sessionGroup?: string;
 }
 
 type Headers = Record<string, string | undefined>;
@@ -140,16 +142,22 @@ export class ApiTransport {
   }
 
   #context(headers: Headers, signal: CancelSignal): MethodContext {
-    return { metadata: metadataOf({ ...headers, token: this.user }), connection: this, signal };
+    return {
+      metadata: metadataOf({ ...headers, [groupKey]: this.ends.sessionGroup, token: this.user }),
+      connection: this,
+      signal,
+    };
   }
 }
 
 export const headersOf = ({
   clusterId,
   requestId,
-}: Partial<Record<'clusterId' | 'requestId', string | undefined>>): Headers => ({
+  session,
+}: Partial<Record<'clusterId' | 'requestId' | 'session', string | undefined>>): Headers => ({
   [clusterKey]: clusterId,
   [requestIdKey]: requestId,
+  ...(session !== undefined && { [sessionKey]: session }),
 });
 
 const failure = (code: 'UNAVAILABLE' | 'DEADLINE_EXCEEDED', message: string): CallError =>

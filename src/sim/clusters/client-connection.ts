@@ -1,12 +1,19 @@
 import { KVServiceService as keyValues } from '../../../gen/synod/kv/v1/kv.js';
 import type { MethodContext } from '../../api/call/context.js';
 import type { MethodTable } from '../../api/table.js';
+import { inOneCluster } from '../../client/cluster-binding.js';
 import { Dispatcher } from '../../client/dispatcher.js';
 import type { ReplicaConnection } from '../../client/endpoint-selector.js';
 import { pipelineMethod } from '../../client/pipeline-service.js';
 import { Pipeline } from '../../client/pipeline.js';
+import { RoundRobinSelector } from '../../client/round-robin-selector.js';
+import { withSessionCheck } from '../../client/session-check.js';
+import type { OpenGroup } from '../../client/shard-routes.js';
 import { locateOver } from '../../client/shard-service.js';
+import { storeOver } from '../../client/store-service.js';
 import { directKey } from '../../rpc/metadata.js';
+import type { Clock } from '../../runtime/clock.js';
+import type { Random } from '../../runtime/random.js';
 import { clientId, type Request, type Result } from '../../state/operation.js';
 import { ApiTransport, headersOf, type ClientEnds } from './api-transport.js';
 import { etcdConnection, executeWithEtcd } from './etcd-connection.js';
@@ -68,7 +75,25 @@ export const clerkConnection = (ends: ClientEnds): ReplicaConnection => pipeline
 export const directConnection = (ends: ClientEnds): ReplicaConnection => ({
   ...pipelineConnection(ends, 'true'),
   locate: locateOver(new ApiTransport(ends)),
+  store: withSessionCheck(storeOver(new ApiTransport(ends)), ends.caller.clock, () => undefined),
 });
+
+/** The selectors of a clerk for other groups. @param all the replicas of all groups */
+export const groupSelectors =
+  (
+    home: readonly ClientEnds[],
+    all: readonly ClientEnds[],
+    clock: Clock,
+    random: Random,
+  ): OpenGroup<RoundRobinSelector> =>
+  (group, isRelayed) => {
+    const over = (connections: ReplicaConnection[], clusterId?: string): RoundRobinSelector =>
+      new RoundRobinSelector(inOneCluster(connections, clock, clusterId), random);
+    if (group === undefined) return over(home.map(clerkConnection));
+    const { clusterId, clientAddresses } = group;
+    if (isRelayed) return over(home.map((ends) => directConnection({ ...ends, sessionGroup: clusterId })));
+    return over(all.filter(({ to }) => clientAddresses.includes(to)).map(directConnection), clusterId);
+  };
 
 function pipelineConnection(ends: ClientEnds, direct: 'true' | undefined): ReplicaConnection {
   const unary = clientConnection(ends);

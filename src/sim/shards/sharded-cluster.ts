@@ -12,13 +12,17 @@ import { ReferenceStore } from '../../check/versioned/reference-store.js';
 import type { StoreViolation } from '../../check/versioned/violation.js';
 import { BaseClerk } from '../../client/base-clerk.js';
 import { inOneCluster } from '../../client/cluster-binding.js';
-import type { GroupAddresses } from '../../client/endpoint-selector.js';
 import { RoundRobinSelector } from '../../client/round-robin-selector.js';
 import type { EngineName } from '../../replica/engine.js';
 import { Cancellation } from '../../runtime/cancellation.js';
 import { decodeCommand } from '../../state/codec/command.js';
 import { ApiTransport, type ClientEnds } from '../clusters/api-transport.js';
-import { clerkConnection, clientConnection, directConnection } from '../clusters/client-connection.js';
+import {
+  clerkConnection,
+  clientConnection,
+  directConnection,
+  groupSelectors,
+} from '../clusters/client-connection.js';
 import type { Activity, SimulatedCluster } from '../clusters/cluster.js';
 import { VotingCluster } from '../clusters/voting-cluster.js';
 import type { Machine } from '../core/machine.js';
@@ -98,12 +102,7 @@ export class ShardedCluster implements SimulatedCluster, Activity {
     const random = this.simulation.randomFor(`route of ${host}`);
     const all = this.allEnds(host, process, first);
     const home = this.clientEnds(host, process, first);
-    const selectorFor = (group?: GroupAddresses): RoundRobinSelector => {
-      const connections = group
-        ? all.filter(({ to }) => group.clientAddresses.includes(to)).map(directConnection)
-        : home.map(clerkConnection);
-      return new RoundRobinSelector(inOneCluster(connections, clock, group?.clusterId), random);
-    };
+    const selectorFor = groupSelectors(home, all, clock, random);
     const kind = random.below(4);
     const selector =
       kind === 0
