@@ -13,11 +13,16 @@ process.once('SIGINT', () => stop.abort());
 // The key disappears with its lease: at once on Ctrl-C, and 10 seconds after a crash. After an outage, the instance registers again.
 async function register() {
   while (!stop.signal.aborted) {
-    const lease = await registry.lease(10);
-    await registry.put(name, url, { leaseId: lease.id });
-    const over = AbortSignal.any([lease.ended, stop.signal]);
-    if (!over.aborted) await once(over, 'abort');
-    await lease.end();
+    let lease;
+    try {
+      lease = await registry.lease(10, { signal: stop.signal });
+      await registry.put(name, url, { leaseId: lease.id, signal: stop.signal });
+      const over = AbortSignal.any([lease.ended, stop.signal]);
+      if (!over.aborted) await once(over, 'abort');
+    } catch (error) {
+      if (error.code === 'SYNOD_REFUSED' && error.reason !== 'LEASE_NOT_FOUND') throw error;
+    }
+    await lease?.end().catch((error) => console.error(error.message));
   }
 }
 
