@@ -238,7 +238,7 @@ build/interop/.built: $(shell find test/interop/. -type f ! -name '*.ts' ! -path
 	build/interop/venv/bin/$(PIP_INSTALL) test/interop/python/requirements.txt
 	@touch $@
 
-interop: build-tests build/interop/.built ## call clusters from other languages, and compare them with etcd; needs Go, Python 3, Maven, curl and etcdctl 3.4
+interop: build-tests build/interop/.built ## call clusters from other languages, and compare them with etcd; needs Go, Python 3, Maven, curl, nginx, haproxy and etcdctl 3.4
 	@$(call run_tests,$(MOCHA) --jobs 2,$(call slow_first,interop,$(call tests_in,interop differential)))
 
 build/apps/.built: test/apps/requirements.txt

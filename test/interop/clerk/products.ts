@@ -3,25 +3,33 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { Clerk, type ClerkOptions } from '../../../src/client/index.js';
 import { etcdMembers, runProgram, type EtcdMembers, type Product } from '../../support/etcd-members.js';
+import { freePorts } from '../../support/free-ports.js';
+import { startProxy, type ProxyName } from '../../support/proxies.js';
 import { hangLimitMs } from '../../support/run-settings.js';
 
 /** Three members of etcd or of Synod, which the tests of one file share. */
 export class ProductCluster {
   members!: EtcdMembers;
   directory!: string;
+  proxy: Awaited<ReturnType<typeof startProxy>> | undefined;
   readonly #clerks: Clerk[] = [];
 
   constructor(readonly product: Product) {}
 
   /** Returns a clerk that is closed after the test. */
   clerk(options: Partial<Omit<ClerkOptions, 'viewService'>> = {}): Clerk {
-    const clerk = new Clerk({ endpoints: this.members.addresses, timeoutMs: hangLimitMs, ...options });
+    const clerk = new Clerk({
+      endpoints: this.proxy ? [this.proxy.address] : this.members.addresses,
+      timeoutMs: hangLimitMs,
+      ...options,
+    });
     this.#clerks.push(clerk);
     return clerk;
   }
 
   /** The endpoints for a clerk that `killLeader` disconnects. */
   async leaderFirst(): Promise<string[]> {
+    if (this.proxy) return [this.proxy.address];
     const { addresses } = this.members;
     const leader = await this.members.leader();
     return [...addresses.slice(leader), ...addresses.slice(0, leader)];
@@ -65,25 +73,33 @@ const fastElections = ['--heartbeat-interval=50', '--election-timeout=500'];
 
 /** Declares the same tests for Synod and for etcd. */
 export function describeOnBothProducts(title: string, declare: (cluster: ProductCluster) => void): void {
-  for (const product of ['synod', 'etcd'] as const) {
-    describe(`${title}, on ${product}`, () => {
-      const cluster = new ProductCluster(product);
-      before(async () => {
-        cluster.directory = await mkdtemp(join(tmpdir(), 'synod-clerk-'));
-        cluster.members = await etcdMembers(
-          product,
-          cluster.directory,
-          3,
-          product === 'etcd' ? fastElections : [],
-        );
-        await cluster.members.start();
-      });
-      afterEach(() => cluster.closeClerks());
-      after(async () => {
-        await cluster.members.stop();
-        await rm(cluster.directory, { recursive: true });
-      });
-      declare(cluster);
+  for (const product of ['synod', 'etcd'] as const) describeOn(product, `${title}, on ${product}`, declare);
+}
+
+/** Behind a proxy, the members advertise no address that a clerk could use instead. */
+export function describeOn(
+  product: Product,
+  title: string,
+  declare: (cluster: ProductCluster) => void,
+  proxy?: ProxyName,
+): void {
+  describe(title, () => {
+    const cluster = new ProductCluster(product);
+    before(async () => {
+      cluster.directory = await mkdtemp(join(tmpdir(), 'synod-clerk-'));
+      cluster.members = await etcdMembers(product, cluster.directory, 3, [
+        ...(product === 'etcd' ? fastElections : []),
+        ...(proxy ? [`--advertise-client-urls=http://127.0.0.1:${(await freePorts(1))[0]}`] : []),
+      ]);
+      await cluster.members.start();
+      cluster.proxy = proxy && (await startProxy(proxy, cluster.members.addresses, cluster.directory));
     });
-  }
+    afterEach(() => cluster.closeClerks());
+    after(async () => {
+      await cluster.proxy?.stop();
+      await cluster.members.stop();
+      await rm(cluster.directory, { recursive: true });
+    });
+    declare(cluster);
+  });
 }

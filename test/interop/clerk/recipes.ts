@@ -95,6 +95,31 @@ export function describeRecipes(cluster: ProductCluster): void {
       expect(await cluster.clerk().delete({ prefix: `${prefix}b`, from: prefix })).to.equal(1);
     });
 
+    it('honours every field of a range and of a condition', async () => {
+      for (const [space, start] of [
+        [cluster.clerk(), prefix],
+        [cluster.clerk().namespace(prefix), ''],
+      ] as const) {
+        for (let index = 0; index < 10; index += 1) await space.put(`${start}k${index}`, 'other');
+        expect(await space.delete({ prefix: `${start}k`, from: `${start}k2`, to: `${start}k5` })).to.equal(3);
+        expect(await space.count({ prefix: `${start}k1`, to: `${start}z` })).to.equal(1);
+        expect(await space.count({ prefix: `${start}k`, to: `${start}a` })).to.equal(0);
+        const key = `${start}k0`;
+        const entry = (await space.entry(key))!;
+        await space.put(key, 'other');
+        const conditions = [
+          { key, exists: true, value: 'me' },
+          { key, value: 'other', revision: entry.revision },
+          { key, exists: true, value: 'other' },
+          entry,
+        ];
+        const results = await Promise.all(
+          conditions.map((one) => space.transaction({ if: [one], then: [] })),
+        );
+        expect(results.map(({ succeeded }) => succeeded)).to.deep.equal([false, false, true, true]);
+      }
+    });
+
     it('compares with each operator', async () => {
       const created = await fill(space, 'k');
       const { revision } = await fill(space, 'k', 'm');
