@@ -12,6 +12,21 @@ export type OpenPipeline = (clusterId: string | undefined) => OpenDuplex<Operati
 /** A timer that is later than this shows that the process has stalled. */
 const stallMs = 20;
 
+/** By default, nginx ends a stream whose requests add up to 1 MiB. */
+const shortStreamBytes = 900 * 1024;
+const operationOverheadBytes = 64;
+
+const bytesOf = (operation: Operation): number =>
+  operationOverheadBytes +
+  Buffer.byteLength(operation.key) +
+  (operation.kind === 'get' ? 0 : Buffer.byteLength(operation.value));
+
+/** A proxy ends a stream with HTTP's status for a large body, or resets it if the response has begun. */
+const mayBeTooLong = (error: Error | undefined): error is CallError =>
+  error instanceof CallError &&
+  error.reason === 'UNKNOWN' &&
+  (error.code === 'INTERNAL' || error.message.endsWith('status code 413'));
+
 const failure = (code: CallCode, message: string): CallError =>
   new CallError({ code, reason: 'UNKNOWN', message });
 
@@ -25,6 +40,8 @@ export class Pipeline {
   readonly #onMembers: (hash: number) => void;
   /** The stream for the next operation. Earlier ones end after their last result. */
   #stream: OperationStream | undefined;
+  /** Of that stream. They are counted only after a proxy has ended one. */
+  #sentBytes: number | undefined;
 
   /** @param onMembers receives the hash of the members' addresses in each frame */
   constructor(open: OpenPipeline, clock: Clock, onMembers: (hash: number) => void = () => undefined) {
@@ -43,17 +60,29 @@ export class Pipeline {
     return new Promise((resolve, reject) => {
       if (options.signal?.aborted) throw failure('CANCELLED', 'cancelled before it was sent');
       const deadlineMs = this.#clock.now() + options.timeoutMs;
-      this.#streamFor(options).add(
+      this.#streamFor(operation, options).add(
         new PendingOperation(operation, session, options, deadlineMs, resolve, reject),
       );
     });
   }
 
-  #streamFor(options: CallOptions): OperationStream {
+  #streamFor(operation: Operation, options: CallOptions): OperationStream {
     const stream = this.#stream;
     const { clusterId } = options;
-    if (stream?.isOpen === true && stream.clusterId === clusterId) return stream;
-    return (this.#stream = new OperationStream(this.#open(clusterId), options, this.#clock, this.#onMembers));
+    const hasRoom =
+      this.#sentBytes === undefined || (this.#sentBytes += bytesOf(operation)) <= shortStreamBytes;
+    if (hasRoom && stream?.isOpen === true && stream.clusterId === clusterId) return stream;
+    this.#sentBytes &&= bytesOf(operation);
+    const open: OpenDuplex<OperationFrame, ResultFrame> = ({ onMessage, onEnd }) =>
+      this.#open(clusterId)({ onMessage, onEnd: (error) => onEnd(this.#shortenAfter(error)) });
+    return (this.#stream = new OperationStream(open, options, this.#clock, this.#onMembers));
+  }
+
+  /** Makes the error retryable. An operation that is too large by itself then fails in its unary call. */
+  #shortenAfter(error: Error | undefined): Error | undefined {
+    if (!mayBeTooLong(error)) return error;
+    this.#sentBytes = shortStreamBytes;
+    return failure('INTERNAL', error.message);
   }
 }
 
