@@ -179,7 +179,7 @@ describe('revisions and watches after a restore', () => {
     const first = await start('first');
     await newClerk().put('k', '');
     await stop(first);
-    await cp(at('first'), at('copy'), { recursive: true });
+    await cp(at('first'), at('copy'), { recursive: true, filter: (path) => !path.endsWith('/lock') });
     const later = await start('first');
     const [one, other] = [newClerk(), newClerk()];
     await one.append('k', 'x');

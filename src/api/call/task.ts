@@ -155,7 +155,7 @@ export interface OtherGroups {
       call: Call,
     ): Promise<Response>;
   };
-  /** Returns the state version of the group with this cluster id; 0 if its release cannot be asked. */
-  stateVersionOf(group: string, call: Call): Promise<number>;
+  /** Returns the state version of the group of a call's session: undefined for this one, and 0 for a release that cannot be asked. */
+  relayedStateVersion(call: Call): Promise<number | undefined>;
   publishCompaction(): Promise<void>;
 }

@@ -3,7 +3,6 @@ import { historyIdOf } from '../../state/history-id.js';
 import { replicasOwner } from '../../state/owner.js';
 import { barrier, frontendFor, type Call } from '../call/call.js';
 import type { TaskRunner } from '../call/task.js';
-import { otherGroupOfSession } from '../shards/route.js';
 
 /** The method `KVService.Describe`. @throws CallError */
 export async function describe(
@@ -18,10 +17,9 @@ export async function describe(
   // The first session names the history. A watch needs that name before its first event.
   if (wantsHistoryId && state.version.hasRandomSessionIds && state.sessions.firstClientId === 0)
     await frontendFor(call, replica).propose({ kind: 'open-session', owner: replicasOwner }, call);
-  const other = otherGroupOfSession(call, replica, true);
-  const otherVersion = other === undefined ? Infinity : await groups?.stateVersionOf(other, call);
+  const otherVersion = await groups?.relayedStateVersion(call);
   return {
-    stateVersion: Math.min(state.version.number, otherVersion ?? 0),
+    stateVersion: Math.min(state.version.number, otherVersion ?? Infinity),
     historyId: wantsHistoryId ? historyIdOf(state.sessions) : '',
   };
 }

@@ -17,6 +17,7 @@ import { rangeOf } from '../etcd/range.js';
 import { Elsewhere, NotHere, SessionElsewhere } from './placement.js';
 import type { GroupQueries } from './queries.js';
 import { holdOfRead, relay } from './relay.js';
+import { otherGroupOfSession } from './route.js';
 import { RoutedOperations } from './routed-operations.js';
 import { SharedLeases } from './shared-leases.js';
 import { SpreadRange } from './spread-range.js';
@@ -116,7 +117,9 @@ export class LinkedGroups implements OtherGroups {
     }
   }
 
-  async stateVersionOf(group: string, call: Call): Promise<number> {
+  async relayedStateVersion(call: Call): Promise<number | undefined> {
+    const group = otherGroupOfSession(call, this.replica, true);
+    if (group === undefined) return undefined;
     const request = { wantsHistoryId: false };
     try {
       return (await this.queries.router.relayShort(group, KVServiceService.describe, request, call))
