@@ -33,6 +33,14 @@ function historyFrom(stretches: readonly Stretch[], names: ReadonlySet<string>):
   };
 }
 
+/** Whether no replica's present chain reaches back to a revision, so that nothing links it to the present keys. */
+export function isBeforeGap({ stretches }: ArchivedHistory, revision: number): boolean {
+  const starts = new Map(
+    stretches.map(([first]) => [first?.opening?.incarnation, first?.opening?.afterRevision ?? 0]),
+  );
+  return [...starts.values()].every((start) => start > revision);
+}
+
 /** Returns the chain that began when the data directory of a stretch was next replaced by an older copy, if it ever was. */
 function rollbackAfter([first]: Stretch, later: readonly Stretch[]): string | undefined {
   const openings = later.flatMap(([segment]) => segment?.opening ?? []);

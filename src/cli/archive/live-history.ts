@@ -4,7 +4,7 @@ import { ShardServiceService } from '../../../gen/synod/shard/v1/shard.js';
 import { CallError } from '../../rpc/call-error.js';
 import { printable } from '../../runtime/printable.js';
 import type { Archive, Moment, Target } from '../../backup/archive/archive.js';
-import { historyAliasOf, type ArchivedHistory } from '../../backup/archive/histories.js';
+import { historyAliasOf, isBeforeGap, type ArchivedHistory } from '../../backup/archive/histories.js';
 import type { ClientFlags } from '../client.js';
 import { storageFailure, wrongUsage } from '../errors.js';
 import { callAnyReplica } from '../member/calls.js';
@@ -118,7 +118,14 @@ export async function chooseSource(request: SourceRequest, terminal: Terminal): 
   const lineage = lineageOf(archive, live);
   const moment = await findMoment(archive, to, { history: name, preferred: lineage });
   const { revision, history } = moment;
-  if (isLive(history, live)) return { readsLive: await isKept(revision), revision, moment };
+  if (isLive(history, live)) {
+    const readsLive = await isKept(revision);
+    if (!readsLive && isBeforeGap(history, revision))
+      terminal.note(
+        'warning: that moment lies before a gap in the archive; if the data directories returned to older copies there, it can have writes that the cluster has abandoned',
+      );
+    return { readsLive, revision, moment };
+  }
   const isDetermined = name !== undefined || lineage.includes(history);
   const id = printable(history.id);
   if (live.clusterId === '') {

@@ -231,6 +231,23 @@ describe('an archive of revisions', () => {
         Number(revision),
       ]);
       expect(events).to.include('archive-gap');
+      await client.compact({
+        revision: (await client.put(put('key', 'later'))).header!.revision,
+        physical: true,
+      });
+      const undo = (to: bigint) =>
+        runCommandLine([
+          'undo',
+          'key',
+          '--to',
+          `${to}`,
+          '--archive',
+          archive,
+          '--endpoints',
+          groups.endpoints(1).join(),
+        ]);
+      expect((await undo(1n)).stderr).to.include('before a gap');
+      expect(await undo(revision)).to.include({ exitCode: 0, stderr: '' });
     });
   });
 
