@@ -101,8 +101,8 @@ export class BaseClerk {
   #routesAfter(error: unknown): ShardRoutes {
     const { selectorFor, clock } = this.#options;
     if (selectorFor === undefined || !isNotHere(error)) throw error;
-    const open: OpenGroup = (...target) =>
-      new GroupClient({ ...this.#options, selector: selectorFor(...target) });
+    const open: OpenGroup = (group, isRelayed, relay) =>
+      new GroupClient({ ...this.#options, selector: selectorFor(group, isRelayed), relay });
     return (this.#routes ??= new ShardRoutes(this.#home, open, clock));
   }
 

@@ -1,3 +1,4 @@
+import { CallError } from '../rpc/call-error.js';
 import type { CallOptions } from '../rpc/call.js';
 import { withDeadline } from '../runtime/abort.js';
 import { Cancellation, type CancelSignal } from '../runtime/cancellation.js';
@@ -6,6 +7,7 @@ import { ClientSession, sessionFor, type OpenedSession } from '../state/client-s
 import type { ClientId, Operation, Request, Result, Session, WriteOperation } from '../state/operation.js';
 import type { EndpointSelector, Locate, Location, ReplicaConnection } from './endpoint-selector.js';
 import { ClerkError } from './errors.js';
+import { withFallback } from './fallback-selector.js';
 import { PrefixSessions, sessionReplaced } from './prefix-sessions.js';
 import { RetryLoop, sessionExpired, type Attempt } from './retry-loop.js';
 import { takesSessions } from './session-check.js';
@@ -18,6 +20,8 @@ export interface GroupClientOptions {
   /** Maximum number of concurrent writes in a session. */
   readonly sequenceWindow: number;
   readonly clock: Clock;
+  /** Returns a client whose replicas relay to this group, if its own are not reachable. Running calls keep their sessions. */
+  readonly relay?: (() => GroupClient | undefined) | undefined;
 }
 
 /** A write of either API. */
@@ -49,14 +53,17 @@ export class GroupClient {
   readonly #options: GroupClientOptions;
   readonly #sessions: PrefixSessions;
   readonly #closing = new Cancellation();
+  #waitingCalls = 0;
   #isUpgraded = false;
   #checkedMs = -Infinity;
   #checking: Promise<void> | undefined;
 
   constructor(options: GroupClientOptions) {
     this.#options = options;
+    const { selector, relay } = options;
     this.retryLoop = new RetryLoop({
       ...options,
+      selector: relay ? withFallback(selector, () => relay()?.selectorIfUpgraded()) : selector,
       closing: this.#closing,
       onHeld: (prefix) => this.#sessions.separate(prefix),
     });
@@ -110,10 +117,7 @@ export class GroupClient {
   write<Reply>(write: Write<Reply>, deadlineMs: number, signal: CancelSignal | undefined): Promise<Reply> {
     if (write.beforeUpgrade !== undefined && !this.#isUpgraded) {
       if (this.#options.clock.now() - this.#checkedMs < recheckMs) return write.beforeUpgrade();
-      this.#checking ??= this.#checkUpgrade().finally(() => (this.#checking = undefined));
-      return this.#withDeadline(this.#checking, deadlineMs, signal).then(() =>
-        this.write(write, deadlineMs, signal),
-      );
+      return this.#untilChecked(deadlineMs, signal).then(() => this.write(write, deadlineMs, signal));
     }
     const session = this.#sessions.of(write.key).opened;
     const sequence = session?.window.take();
@@ -122,11 +126,35 @@ export class GroupClient {
       : this.#writeAs(session, sequence, write, deadlineMs, signal);
   }
 
-  /** Has no deadline, because all waiting calls share the request. */
+  /** Returns undefined, and asks in the background, unless the replicas are known to relay calls. */
+  selectorIfUpgraded(): EndpointSelector | undefined {
+    const { selector, clock, attemptTimeoutMs } = this.#options;
+    if (this.#isUpgraded) return selector;
+    if (clock.now() - this.#checkedMs >= recheckMs)
+      this.#untilChecked(clock.now() + 2 * attemptTimeoutMs, this.#closing).catch(() => undefined);
+    return undefined;
+  }
+
+  #untilChecked(deadlineMs: number, signal: CancelSignal | undefined): Promise<void> {
+    this.#checking ??= this.#checkUpgrade().finally(() => (this.#checking = undefined));
+    return this.#withDeadline(this.#checking, deadlineMs, signal);
+  }
+
+  /** Runs a request that all waiting calls share. It has no deadline, but is not retried for no call, which would keep the process alive. */
+  #runShared<Reply>(attempt: Attempt<Reply>): Promise<Reply | typeof sessionExpired> {
+    const whileNeeded: Attempt<Reply> = (connection, options) =>
+      options.isFailover === true && this.#waitingCalls === 0
+        ? Promise.reject(
+            new CallError({ code: 'UNKNOWN', reason: 'NOT_PROPOSED', message: 'no replica has responded' }),
+          )
+        : attempt(connection, options);
+    return this.retryLoop.run(whileNeeded, Infinity, undefined).catch(throwUnsent);
+  }
+
   async #checkUpgrade(): Promise<void> {
     const attempt: Attempt<Description> = async ({ store }, options) =>
       store?.describe({ wantsHistoryId: false }, options) ?? noDescription;
-    const description = await this.retryLoop.run(attempt, Infinity, undefined).catch(throwUnsent);
+    const description = await this.#runShared(attempt);
     this.#isUpgraded = description !== sessionExpired && takesSessions(description);
     this.#checkedMs = this.#options.clock.now();
   }
@@ -221,16 +249,16 @@ export class GroupClient {
     signal: CancelSignal | undefined,
   ): Promise<Value> {
     const { clock } = this.#options;
+    this.#waitingCalls += 1;
     return withDeadline(promise, { clock, deadlineMs, signal }, (reason) =>
       this.retryLoop.incompleteCallError(reason, 'no'),
-    );
+    ).finally(() => (this.#waitingCalls -= 1));
   }
 
-  /** Has no deadline, because all waiting calls share the request. */
   async #openSession(): Promise<ClientId> {
     const attempt: Attempt<Result> = (connection, options) =>
       connection.execute({ kind: 'open-session' }, options);
-    const result = await this.retryLoop.run(attempt, Infinity, undefined).catch(throwUnsent);
+    const result = await this.#runShared(attempt);
     if (result === sessionExpired || result.kind !== 'session-opened') return unexpected(result);
     return result.clientId;
   }

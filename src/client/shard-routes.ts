@@ -6,7 +6,7 @@ import type { Operation, Result } from '../state/operation.js';
 import { partAt, pauseAfterMs } from '../state/shards/search.js';
 import type { ClientMap, GroupAddresses, Location } from './endpoint-selector.js';
 import { ClerkError } from './errors.js';
-import { textWrite, type GroupClient, type Write } from './group-client.js';
+import { textWrite, type GroupClient, type GroupClientOptions, type Write } from './group-client.js';
 import type { Bytes } from './store.js';
 
 /**
@@ -14,7 +14,11 @@ import type { Bytes } from './store.js';
  * @param isRelayed the client uses those endpoints too, but has its sessions in the group
  * @throws RangeError
  */
-export type OpenGroup<Client = GroupClient> = (group?: GroupAddresses, isRelayed?: boolean) => Client;
+export type OpenGroup<Client = GroupClient> = (
+  group?: GroupAddresses,
+  isRelayed?: boolean,
+  relay?: GroupClientOptions['relay'],
+) => Client;
 
 interface Search {
   readonly key: string;
@@ -171,11 +175,18 @@ export class ShardRoutes {
 
   #tryOpen(group: GroupAddresses): GroupClient | undefined {
     try {
-      return this.open(group);
+      return this.open(group, false, () => this.#relayAfterFailure(group));
     } catch {
       // An address is not valid, or the credentials must not be sent there.
       return undefined;
     }
+  }
+
+  #relayAfterFailure({ clusterId }: GroupAddresses): GroupClient | undefined {
+    const route = this.#routes.get(clusterId);
+    if (route === undefined || this.#isClosed) return undefined;
+    if (this.clock.now() - route.checkedMs > trustedMs) route.check ??= this.#check(route);
+    return route.isReachable ? undefined : this.#relayed(route);
   }
 
   /** If a group is gone, any other one knows where its keys are now. */

@@ -74,14 +74,10 @@ function rangeOfStep(step: Step): ReturnType<typeof rangeOf> {
   return rangeOf('delete' in step ? step.delete : step.get);
 }
 
-/** Returns a key by which the group of a transaction is found. An empty range belongs to no group. */
+/** Returns the key by which the group of a transaction is found. All of its keys must be in one unit. */
 export function routedKeyOf(transaction: Transaction): Bytes | undefined {
-  for (const step of [...transaction.then, ...(transaction.else ?? [])]) {
-    const { key, rangeEnd } = rangeOfStep(step);
-    if (rangeEnd.length === 0 || rangeEnd.equals(zero) || key.compare(rangeEnd) < 0) return key;
-  }
-  const [condition] = transaction.if ?? [];
-  return condition?.binaryKey ?? condition?.key;
+  const step = transaction.then[0] ?? transaction.else?.[0];
+  return step && rangeOfStep(step).key;
 }
 
 const keyOf = (key: Buffer): Pick<Entry, 'key' | 'binaryKey'> =>

@@ -19,7 +19,17 @@ const streamCount = 8;
 /** Of the streams that are blocked, or whose token has expired. They keep their watches, but take no new ones. */
 const retiredLimit = 24;
 
+/** Of the watches that have a stream to themselves. */
+const loneLimit = 32;
+const suspectsLimit = 256;
+/** A request with longer keys could exceed the limit of a message, which ends its stream. */
+const sharedKeysLimitBytes = 16 * 1024;
+
 export class SharedWatches {
+  readonly #unread = { bytes: 0 };
+  /** The keys of watches that the store has failed to confirm. Their retries would block one stream after another. */
+  readonly #suspects = new Set<string>();
+  #loneCount = 0;
   readonly #streams: (WatchStream | undefined)[] = [];
   #retired: WatchStream[] = [];
   #turn = 0;
@@ -34,8 +44,13 @@ export class SharedWatches {
     signal: CancelSignal | undefined,
   ): AsyncGenerator<WatchResponse> {
     if (requestUnion?.$case !== 'createRequest' || signal?.aborted === true) return;
-    const stream = this.#nextStream();
-    const watch = new BufferedWatch(stream, requestUnion.value, this.options.isEtcd === true);
+    const { key, rangeEnd } = requestUnion.value;
+    const name = key.toString('latin1', 0, sharedKeysLimitBytes);
+    const isLong = key.length + rangeEnd.length > sharedKeysLimitBytes;
+    const isLone = (this.#suspects.delete(name) || isLong) && this.#loneCount < loneLimit;
+    const stream = isLone ? new WatchStream(this.options, undefined) : this.#nextStream();
+    const watch = new BufferedWatch(stream, requestUnion.value, this.options.isEtcd === true, this.#unread);
+    if (isLone) this.#loneCount += 1;
     signal?.addEventListener('abort', watch.close);
     try {
       for (let response = await watch.next(); response !== undefined; response = await watch.next()) {
@@ -48,6 +63,9 @@ export class SharedWatches {
     } finally {
       signal?.removeEventListener('abort', watch.close);
       watch.close();
+      if (isLone) this.#loneCount -= 1;
+      if (this.#suspects.size === suspectsLimit) this.#suspects.clear();
+      if (stream.isBlocked && !watch.isConfirmed) this.#suspects.add(name);
     }
   }
 
@@ -69,9 +87,12 @@ export class SharedWatches {
   }
 }
 
-/** A watch whose consumer is further behind is cancelled, and continues from the history when the consumer has caught up. */
-const unreadLimitBytes = 8 * 1024 * 1024;
-const eventOverheadBytes = 500;
+/**
+ * Beyond both limits, a watch is cancelled, and continues from the history when its consumer has caught up. A compaction can overtake it
+ * then, so the total has room for what Synod retains for a slow stream: 32 MiB of changes, and their previous values.
+ */
+const unreadLimitBytes = { ofOne: 1024 * 1024, ofAll: 80 * 1024 * 1024 } as const;
+const eventOverheadBytes = 700;
 
 const bytesOfEvent = ({ kv, prevKv }: Event): number =>
   eventOverheadBytes + 2 * (kv?.key.length ?? 0) + (kv?.value.length ?? 0) + (prevKv?.value.length ?? 0);
@@ -94,7 +115,7 @@ class BufferedWatch implements StreamMember {
   readonly #held: Event[] = [];
   #unreadBytes = 0;
   #startRevision: bigint;
-  #isConfirmed = false;
+  isConfirmed = false;
   #isPaused = false;
   #isClosed = false;
   #failure: CallError | undefined;
@@ -104,6 +125,7 @@ class BufferedWatch implements StreamMember {
     private readonly stream: WatchStream,
     private readonly request: WatchCreateRequest,
     private readonly isEtcd: boolean,
+    private readonly unreadOfAll: { bytes: number },
   ) {
     this.#startRevision = request.startRevision;
     this.#subscribe();
@@ -114,7 +136,7 @@ class BufferedWatch implements StreamMember {
     while (!this.#isClosed) {
       const response = this.#unread.shift();
       if (response !== undefined) {
-        this.#unreadBytes -= bytesOf(response);
+        this.#count(-bytesOf(response));
         return response;
       }
       if (this.#failure !== undefined) throw this.#failure;
@@ -126,6 +148,8 @@ class BufferedWatch implements StreamMember {
 
   readonly close = (): void => {
     this.#isClosed = true;
+    this.#unread.length = 0;
+    this.#count(-this.#unreadBytes);
     this.stream.remove(this);
     this.#wake?.();
   };
@@ -137,10 +161,13 @@ class BufferedWatch implements StreamMember {
 
   onResponse(response: WatchResponse): void {
     if (response.created || response.canceled) {
-      if (response.canceled || !this.#isConfirmed) this.#push(response);
+      if (response.canceled || !this.isConfirmed) this.#push(response);
       if (this.#startRevision === 0n) this.#startAfter(response);
-      this.#isConfirmed = true;
-    } else if (this.#unreadBytes > unreadLimitBytes) {
+      this.isConfirmed = true;
+    } else if (
+      this.#unreadBytes > unreadLimitBytes.ofOne &&
+      this.unreadOfAll.bytes > unreadLimitBytes.ofAll
+    ) {
       this.#isPaused = true;
       this.#held.length = 0;
       this.stream.pause(this);
@@ -170,9 +197,14 @@ class BufferedWatch implements StreamMember {
       this.#startRevision = header.revision + 1n;
   }
 
+  #count(bytes: number): void {
+    this.#unreadBytes += bytes;
+    this.unreadOfAll.bytes += bytes;
+  }
+
   #push(response: WatchResponse): void {
     this.#unread.push(response);
-    this.#unreadBytes += bytesOf(response);
+    this.#count(bytesOf(response));
     this.#wake?.();
   }
 

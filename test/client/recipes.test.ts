@@ -187,6 +187,14 @@ describe('the recipes of a clerk, with a scripted replica', () => {
       expect(await granted).to.nested.include({ id: hasExpired ? '2' : '1', 'ended.aborted': false });
     });
 
+  it('returns a lease although each response takes most of its time', async () => {
+    replica.grantLease = () => clock.sleep(600, closing).then(() => '1');
+    replica.renewLease = () => clock.sleep(600, closing).then(() => 1);
+    const granted = new Watched(store.lease(1));
+    await time.pass(3000);
+    expect(granted.outcome).not.to.be.oneOf(['pending', 'rejected']);
+  });
+
   it('waits for a lock through an outage that is longer than the timeout of a call', async () => {
     const waiting = await waitIntoOutage(Infinity);
     await time.pass(store.options.timeoutMs + 1000);

@@ -10,8 +10,8 @@ describe('the shared watch streams of a clerk', () => {
   let clock: FakeClock;
   let watches: SharedWatches;
   let streams: { sent: WatchRequest[]; isOpen: boolean; respond: (fields: Partial<WatchResponse>) => void }[];
-  const watch = () =>
-    watches.open(watchToWire({ keys: 'k', fromRevision: 1 }), undefined)[Symbol.asyncIterator]();
+  const watch = (keys = 'k') =>
+    watches.open(watchToWire({ keys, fromRevision: 1 }), undefined)[Symbol.asyncIterator]();
   const pass = (seconds: number) => {
     for (let count = 0; count < seconds; count += 1) clock.advance(1000);
   };
@@ -60,7 +60,7 @@ describe('the shared watch streams of a clerk', () => {
     const responses = await confirmed();
     const { sent, respond } = streams[0]!;
     for (const revision of [1n, 2n, 3n, 4n]) {
-      const kv = { key: Buffer.from('k'), value: Buffer.alloc(5e6), modRevision: revision };
+      const kv = { key: Buffer.from('k'), value: Buffer.alloc(50e6), modRevision: revision };
       respond({ header: { revision }, events: [{ kv }] } as Partial<WatchResponse>);
     }
     expect(sent.map(({ requestUnion }) => requestUnion!.$case)).to.deep.equal([
@@ -72,6 +72,15 @@ describe('the shared watch streams of a clerk', () => {
     void responses.next();
     await turns();
     expect(sent[2]!.requestUnion!.value).to.include({ startRevision: 3n });
+  });
+
+  it('give a stream of its own to a watch with a long key, and to one that was not confirmed', async () => {
+    for (let count = 0; count < 8; count += 1) await confirmed();
+    const unconfirmed = watch('down').next();
+    pass(5);
+    await rejection(unconfirmed, CallError);
+    for (const key of ['down', 'k'.repeat(5e6)]) void watch(key).next();
+    expect(streams).to.have.length(10);
   });
 
   for (const cause of ['its token has expired', 'it waits for an earlier watch'])

@@ -67,6 +67,10 @@ export const clerkWrites: Record<string, ClerkWrite> = {
   append: ofKey('0x', undefined, (clerk, key) => clerk.append(key, 'x')),
   putHash: ofKey(chainHash('0', 'x'), '0', (clerk, key) => clerk.putHash(key, 'x')),
   delete: ofKey(null, 1, (clerk, key) => clerk.delete(key)),
+  'delete of an empty range': {
+    prepare: (clerk, key) =>
+      Promise.resolve(async () => expect(await clerk.delete({ from: key, to: key })).to.equal(0)),
+  },
   'delete in a namespace': ofKey(null, 1, (clerk, key) => clerk.namespace(key).delete({ prefix: '' })),
   update: ofKey(
     '1',

@@ -68,7 +68,7 @@ class World {
       groups.control.simulation,
       this.clusters,
       random.below(4) === 0 ? two : root,
-      seed % 2 === 0,
+      { isDirect: seed % 2 === 0 },
     );
   }
 
@@ -178,6 +178,7 @@ async function disturb(
   if (isUpgraded) await world.fillTables('request ids');
   if (endsSessions) await (isUpgraded ? world.fillTables('sessions') : world.upgradeOneGroup());
   if (random.below(5) === 0) await world.move(random.below(2) === 0);
+  if (isUpgraded && random.below(6) === 0) clerk.reach.isDirect = !clerk.reach.isDirect;
   await control.run(timedOut);
   loss.heal?.();
 

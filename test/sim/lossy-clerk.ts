@@ -22,7 +22,8 @@ export class LossyClerk extends Namespace {
     private readonly simulation: Simulation,
     private readonly clusters: readonly VotingCluster[],
     home: VotingCluster,
-    reachesAll: boolean,
+    /** Whether the other groups accept its connections. */
+    readonly reach: { isDirect: boolean },
   ) {
     const [process, random] = [simulation.newProcess(host), simulation.randomFor(host)];
     const { clock } = process;
@@ -30,7 +31,7 @@ export class LossyClerk extends Namespace {
     const all = clusters.flatMap((cluster) =>
       cluster
         .clientEnds(host, process, 0)
-        .map((ends) => (reachesAll ? ends : { ...ends, callee: () => undefined })),
+        .map((ends) => ({ ...ends, callee: () => (reach.isDirect ? ends.callee() : undefined) })),
     );
     const selector = new RoundRobinSelector(inOneCluster(homeEnds.map(directConnection), clock), random);
     const common = { selector, clock, attemptTimeoutMs: 1000, timeoutMs: 60_000 };

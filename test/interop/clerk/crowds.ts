@@ -32,13 +32,15 @@ export function describeCrowds(cluster: ProductCluster): void {
 
   it('keeps the changes of an unread watch, and serves the others on its stream meanwhile', async () => {
     const clerk = cluster.clerk().namespace('unread/');
-    const slow = await clerk.watch('large');
-    await Promise.all([slow.next(), clerk.put('large', '')]);
+    // Six of them exceed the limit of unread changes.
+    const slow = await all(isExhaustive ? 6 : 1, () => clerk.watch('large'));
+    await Promise.all([...slow.map((watch) => watch.next()), clerk.put('large', '')]);
     const others = (await all(16, () => clerk.watch('small'))).map((watch) => watch.next());
     for (let index = 0; index < 12; index += 1) await clerk.put('large', Buffer.alloc(900_000, index));
     await clerk.put('small', '');
     await Promise.all(others);
     for (let index = 0; index < 12; index += 1)
-      expect((await slow.next()).value).to.nested.include({ 'entry.bytes[0]': index });
+      for (const watch of slow)
+        expect((await watch.next()).value).to.nested.include({ 'entry.bytes[0]': index });
   });
 }
