@@ -6,7 +6,7 @@ import { permissionDenied } from '../../src/api/access/rights.js';
 import { Unidentified } from '../../src/api/access/unidentified.js';
 import { closedForImport } from '../../src/api/call/errors.js';
 import { memberErrors, refusalError as storeRefusalError } from '../../src/api/etcd/errors.js';
-import { checkOneUnit, NotHere } from '../../src/api/shards/placement.js';
+import { checkOneUnit, NotHere, SessionElsewhere } from '../../src/api/shards/placement.js';
 import {
   invalidArgument,
   logCallError,
@@ -127,6 +127,7 @@ const clientErrors = [
     ] as const
   ).map((failure) => logCallError(new LogError(failure))),
   new NotHere(2),
+  new SessionElsewhere(''),
   notAcrossGroups(''),
   shardsRefused(''),
   originNotRecorded(''),

@@ -270,12 +270,12 @@ export const readMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'client/group-client.js',
-        find: 'session: sessionFor(session, sequence) }',
-        replace: `session: (() => {
+        find: 'sessionFor(session, sequence)',
+        replace: `(() => {
                 const fresh = session.window.take() ?? sequence;
                 session.window.settle(fresh);
                 return sessionFor(session, fresh);
-            })() }`,
+            })()`,
       },
     ],
   },

@@ -239,9 +239,9 @@ describe('KeyValueStateMachine', () => {
     const open = (slot: number, idOffset: number) =>
       applyOne(machine, slot, { kind: 'open-session', idOffset });
     expect(open(0, 1000)).to.have.property('clientId', 1001);
-    expect(open(1, 7)).to.have.property('clientId', 1002);
+    expect(open(1, 7)).to.have.property('clientId', 1009);
     machine.beginCluster();
-    expect(applyOne(machine, 2, writeCommand(session(1002, 1), 'put', 'a', '1'))).to.include({
+    expect(applyOne(machine, 2, writeCommand(session(1009, 1), 'put', 'a', '1'))).to.include({
       refusal: 'never-issued',
     });
     expect(open(3, 500)).to.have.property('clientId', 501);

@@ -68,7 +68,16 @@ export const methodNames: Readonly<Record<string, readonly string[]>> = {
   'synod.usage.v1.UsageService': ['Space', 'Traffic'],
   'synod.quota.v1.QuotaService': ['Set', 'Remove', 'List'],
   'synod.inspect.v1.InspectService': ['GetStatus'],
-  'synod.kv.v1.KVService': ['Get', 'Put', 'Append', 'PutHash', 'Pipeline', 'OpenSession', 'CloseSession'],
+  'synod.kv.v1.KVService': [
+    'Get',
+    'Put',
+    'Append',
+    'PutHash',
+    'Pipeline',
+    'OpenSession',
+    'CloseSession',
+    'Describe',
+  ],
   'synod.members.v1.MembersService': ['Change', 'SetPolicy'],
   'synod.shard.v1.ShardService': [
     'Join',
@@ -249,6 +258,7 @@ export const fieldKinds: Readonly<Record<string, Readonly<Record<string, Kind>>>
   'synod.kv.v1.AppendOperation': { key: 'text', value: 'value' },
   'synod.kv.v1.PutHashOperation': { key: 'text', value: 'value' },
   'synod.kv.v1.CloseSessionRequest': { client_id: 'number' },
+  'synod.kv.v1.DescribeRequest': { wants_history_id: 'any' },
   'synod.members.v1.ChangeRequest': { add: 'unknownId', remove: 'unknownId', return_when_accepted: 'any' },
   'synod.members.v1.SetPolicyRequest': { replace_after_ms: 'longTimeMs' },
   'synod.shard.v1.JoinRequest': {

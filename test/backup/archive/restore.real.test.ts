@@ -238,6 +238,7 @@ describe('an archive of revisions', () => {
       const undo = (to: bigint) =>
         runCommandLine([
           'undo',
+          '--exact',
           'key',
           '--to',
           `${to}`,
