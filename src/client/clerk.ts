@@ -45,7 +45,7 @@ export class Clerk extends Namespace {
           group.clusterId,
         );
       const detour = group ? { sessionGroup: group.clusterId } : { isIndirect: true };
-      return selectorFor({ ...options, ...detour }, attemptTimeoutMs, closing);
+      return selectorFor({ ...options, ...detour, sibling: selector }, attemptTimeoutMs, closing);
     };
     const base = new BaseClerk({
       ...common,

@@ -121,7 +121,7 @@ export class ClusterBinding {
 
   /** Also asks the other endpoints for their cluster, so that each of them can later show that it was replaced. */
   #bind(id: string, first: ReplicaConnection, timeoutMs: number): void {
-    this.#cluster = { id, members: new Set([first.address]) };
+    this.#cluster = { id, members: new Set(this.#connections.includes(first) ? [first.address] : []) };
     for (const connection of this.#connections) {
       if (connection !== first) void this.#probe(connection, timeoutMs);
     }

@@ -41,8 +41,14 @@ export function selectorFor(
   {
     endpoints,
     viewService,
+    sibling,
     ...credentials
-  }: ConnectionOptions & { readonly endpoints?: readonly string[]; readonly viewService?: string },
+  }: ConnectionOptions & {
+    readonly endpoints?: readonly string[];
+    readonly viewService?: string;
+    /** Has the same endpoints, which may all be gone by now, and the members that it has found. */
+    readonly sibling?: EndpointSelector;
+  },
   timeoutMs: number,
   closing: CancelSignal,
   clusterId?: string,
@@ -66,6 +72,8 @@ export function selectorFor(
   if (endpoints.length === 0) throw new RangeError('at least one endpoint is required');
   const binding = new ClusterBinding(endpoints.map(connect), realClock, clusterId);
   const selector = new RoundRobinSelector(binding.endpoints, realRandom);
+  if (sibling instanceof RoundRobinSelector)
+    selector.found = sibling.found.map(({ address }) => binding.admit(connect(address)));
   const follower = new MemberFollower({
     selector,
     binding,

@@ -44,8 +44,11 @@ const trustedMs = 2000;
 /** A read can start again at any group. */
 const readLimitMs = 3000;
 
+/** A relay gives the second reason for a group that was removed. */
 export const isNotHere = (error: unknown): boolean =>
-  error instanceof ClerkError && error.reason === 'NOT_HERE' && error.outcome === 'not-executed';
+  error instanceof ClerkError &&
+  (error.reason === 'NOT_HERE' || error.reason === 'WRONG_CLUSTER') &&
+  error.outcome === 'not-executed';
 
 const groupOfLeases = 1;
 
@@ -186,7 +189,8 @@ export class ShardRoutes {
     const route = this.#routes.get(clusterId);
     if (route === undefined || this.#isClosed) return undefined;
     if (this.clock.now() - route.checkedMs > trustedMs) route.check ??= this.#check(route);
-    return route.isReachable ? undefined : this.#relayed(route);
+    const isRemoved = this.#map?.groups.every((group) => group.clusterId !== clusterId) === true;
+    return route.isReachable || isRemoved ? undefined : this.#relayed(route);
   }
 
   /** If a group is gone, any other one knows where its keys are now. */

@@ -263,8 +263,9 @@ export class StoreClient {
     let id: string | undefined;
     let requestedMs = 0;
     // A lease counts from its request. After a slow response, only a renewal shows that enough of its time is left.
-    const isStale = () => clock.now() - requestedMs > renewedMs(ttlSeconds) / 2;
-    for (let calls = 0; id === undefined || (isStale() && calls < leaseCallsLimit); calls += 1) {
+    const isUsedUp = (share: number) =>
+      ttlSeconds > 0 && clock.now() - requestedMs >= share * renewedMs(ttlSeconds);
+    for (let calls = 0; id === undefined || isUsedUp(calls < leaseCallsLimit ? 0.5 : 1); calls += 1) {
       requestedMs = clock.now();
       const remaining = { ...limits, timeoutMs: deadlineMs - requestedMs };
       // A lease that was granted in vain has no keys, and expires.
@@ -393,7 +394,7 @@ export const wasNotRepeated = (error: unknown): boolean =>
   error instanceof ClerkError &&
   (error.kind === 'session-ended' || (error.kind === 'timed-out' && error.reason === 'OUTCOME_UNKNOWN'));
 
-/** A grant, a renewal that comes too late, and another grant. More would not help if all responses are slow. */
+/** A grant, a renewal that comes too late, and another grant. After these, any time that is left must suffice. */
 const leaseCallsLimit = 3;
 
 function unlessLeaseNotFound(error: unknown): false {

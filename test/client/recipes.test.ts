@@ -187,6 +187,14 @@ describe('the recipes of a clerk, with a scripted replica', () => {
       expect(await granted).to.nested.include({ id: hasExpired ? '2' : '1', 'ended.aborted': false });
     });
 
+  it('returns no lease whose time has passed before each response', async () => {
+    replica.grantLease = () => clock.sleep(1500, closing).then(() => '1');
+    replica.renewLease = () => clock.sleep(clock.now() < 6000 ? 1500 : 0, closing).then(() => 1);
+    const granted = store.lease(1);
+    await time.pass(10_000);
+    expect((await granted).ended.aborted).to.equal(false);
+  });
+
   it('returns a lease although each response takes most of its time', async () => {
     replica.grantLease = () => clock.sleep(600, closing).then(() => '1');
     replica.renewLease = () => clock.sleep(600, closing).then(() => 1);

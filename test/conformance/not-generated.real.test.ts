@@ -78,6 +78,7 @@ const requestsOf = (clientId: number): readonly [name: keyof typeof KVServiceSer
         ],
       } satisfies PipelineRequest,
     ],
+    ['describe', { wantsHistoryId: false }],
     ['closeSession', { clientId }],
     ['append', { key: 'a', value: 'late', session: session(5) }],
   ];

@@ -200,6 +200,7 @@ describe('a replica with an access file', () => {
         '/etcdserverpb.Cluster/MemberList',
         '/synod.shard.v1.ShardService/Query',
         '/synod.shard.v1.ShardService/Locate',
+        '/synod.kv.v1.KVService/Describe',
         '/synod.inspect.v1.InspectService/GetStatus',
         '/grpc.reflection.v1.ServerReflection/ServerReflectionInfo',
         '/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo',

@@ -72,7 +72,7 @@ export class SessionElsewhere extends CallError {
   constructor(readonly group: string) {
     super({
       code: 'NOT_FOUND',
-      reason: 'NOT_HERE',
+      reason: 'WRONG_CLUSTER',
       message: 'synod: the group of the session is not in this cluster',
     });
   }

@@ -43,7 +43,8 @@ describe('the session in the metadata of a client that names no cluster', () => 
       const { ID } = await call(LeaseService.leaseGrant, { TTL: 60n, ID: 0n }, `${clientId} 3 0`);
       await call(LeaseService.leaseRevoke, { ID }, `${clientId} 4 0`);
       await call(KVService.compact, { revision, physical: false }, `${clientId} 5 0`);
-      return [revision, deleted, ID];
+      expect(deleted).to.equal(1n);
+      return [revision, ID];
     };
     expect(await writeAll(at(two))).to.deep.equal(await writeAll(at(root)));
     expect(await reasonOf(at(two)(KVService.put, put('other', ''), `${clientId} 1 0`))).to.equal(
@@ -61,7 +62,7 @@ describe('the session in the metadata of a client that names no cluster', () => 
     expect(await relayed!(...write)).to.deep.equal(await direct!(...write));
     expect(await rejection(at(root, 'unknown')(...write), CallError)).to.include({
       code: 'NOT_FOUND',
-      reason: 'NOT_HERE',
+      reason: 'WRONG_CLUSTER',
     });
   });
 
