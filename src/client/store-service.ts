@@ -14,6 +14,7 @@ import { duplexCall, streamWith, unaryCall } from '../rpc/channel.js';
 import { noDescription, type StoreConnection } from './store.js';
 import {
   changesFromWire,
+  countOf,
   leaseFromWire,
   pageFromWire,
   positionFromWire,
@@ -77,8 +78,16 @@ export function storeOver(
         throw error;
       }),
     query: async (query, options) => pageFromWire(await range(queryToWire(query), options)),
-    transact: async (transaction, options) =>
-      transactionFromWire(await txn(transactionToWire(transaction), options)),
+    transact: async (transaction, options) => {
+      const request = transactionToWire(transaction);
+      const key = request.success.length + request.failure.length === 0 ? request.compare[0]?.key : undefined;
+      if (key === undefined) return transactionFromWire(await txn(request, options));
+      // A store takes a transaction without steps for serializable, and could compare outdated keys.
+      return {
+        ...transactionFromWire(await txn({ ...request, failure: [countOf(key)] }, options)),
+        results: [],
+      };
+    },
     grantLease: async (ttlSeconds, options) =>
       String((await grant({ TTL: BigInt(ttlSeconds), ID: 0n }, options)).ID),
     revokeLease: async (id, options) => {

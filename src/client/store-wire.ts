@@ -189,6 +189,12 @@ function stepToWire(step: Step): RequestOp {
   return { request: { $case: 'requestRange', value } };
 }
 
+/** The cheapest linearizable step. */
+export function countOf(key: Buffer): RequestOp {
+  const query = queryToWire({ keys: '', limit: 0, revision: undefined, keysOnly: true, countOnly: true });
+  return { request: { $case: 'requestRange', value: { ...query, key } } };
+}
+
 export const transactionToWire = (transaction: Transaction): TxnRequest => ({
   compare: (transaction.if ?? []).flatMap(conditionToWire),
   success: transaction.then.map(stepToWire),

@@ -54,6 +54,16 @@ describe('a clerk', () => {
     expect(await collect(clerk.list({ from: 'a', to: 'other' }))).to.deep.equal([]);
   });
 
+  it('evaluates conditions without steps only with a majority', async () => {
+    const clerk = newClerk();
+    const transaction = { if: [{ key: 'k', exists: true }], then: [] };
+    expect(await clerk.transaction(transaction)).to.deep.include({ succeeded: false, results: [] });
+    for (const replica of cluster.replicas.slice(1)) await replica.close();
+    expect(await rejection(clerk.transaction(transaction, { timeoutMs: 1000 }), ClerkError)).to.include({
+      kind: 'timed-out',
+    });
+  });
+
   it('changes keys under conditions', async () => {
     const clerk = newClerk();
     expect(await clerk.compareAndSet('k', undefined, 'one')).to.equal(true);
