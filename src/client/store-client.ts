@@ -235,8 +235,8 @@ export class StoreClient {
     if (fromRevision !== undefined)
       return eachChange(this.#changes(keys, { fromRevision, start: undefined, signal, resumes: true }));
     // In the other order, the id could be that of a history which has replaced the position's.
-    const historyId = await this.#historyId(signal);
-    const start = { ...(await this.position(keys, signal)), historyId };
+    const history = await this.#history(signal);
+    const start = { ...(await this.position(keys, signal)), history };
     return eachChange(
       this.#changes(keys, { fromRevision: start.revision + 1, start, signal, resumes: true }),
     );
@@ -325,9 +325,9 @@ export class StoreClient {
     return reply;
   }
 
-  async #historyId(signal: AbortSignal | undefined): Promise<string> {
+  #history(signal: AbortSignal | undefined): Promise<Description> {
     const describe: Send<Description> = (store, options) => store.describe({ wantsHistoryId: true }, options);
-    return (await this.#call(describe, signal && { signal })).historyId;
+    return this.#call(describe, signal && { signal });
   }
 
   /** Goes on at another replica when a stream ends, without a gap and without a change twice. */
@@ -337,7 +337,7 @@ export class StoreClient {
     const cluster = new WatchedCluster(
       start,
       () => this.position(keys, signal),
-      resumes ? () => this.#historyId(signal) : undefined,
+      resumes ? () => this.#history(signal) : undefined,
     );
     const { clock, closing, selector } = this.#options;
     const ended = signal === undefined ? undefined : anySignal(shareable(signal), closing);

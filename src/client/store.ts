@@ -152,8 +152,7 @@ export interface Query {
 export interface StorePosition {
   /** The number of the cluster in the header of the response. */
   readonly cluster?: string;
-  /** See `Description`. */
-  readonly historyId?: string;
+  readonly history?: Description;
   readonly revision: number;
 }
 
@@ -194,10 +193,11 @@ export interface LeaseStatus {
 export interface Description {
   readonly stateVersion: number;
   readonly historyId: string;
+  readonly group: number;
 }
 
 /** Stands for that of etcd, and of the releases up to 0.5.0. */
-export const noDescription: Description = { stateVersion: 0, historyId: '' };
+export const noDescription: Description = { stateVersion: 0, historyId: '', group: 0 };
 
 export const hasWrites = (transaction: Transaction): boolean =>
   [...transaction.then, ...(transaction.else ?? [])].some((step) => 'put' in step || 'delete' in step);

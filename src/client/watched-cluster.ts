@@ -1,22 +1,25 @@
 import { CallError } from '../rpc/call-error.js';
 import { ClerkError } from './errors.js';
-import type { StorePosition } from './store.js';
+import type { Description, StorePosition } from './store.js';
 
 /** Restricts a watch to the cluster in which it began, because its revisions denote other changes in any other. */
 export class WatchedCluster {
   #seen: StorePosition | undefined;
+  /** By group, because a proxy can lead to any. */
+  readonly #historyIds = new Map<number, string>();
 
   /**
    * @param start undefined if the first stream determines the cluster
    * @param readPosition a linearizable read from the cluster that the clerk uses now; rejects with `ClerkError`
-   * @param readHistoryId likewise. A cluster that has lost its data keeps its id, and can pass the revision of the watch again
+   * @param readHistory likewise. A cluster that has lost its data keeps its id, and can pass the revision of the watch again
    */
   constructor(
     start: StorePosition | undefined,
     private readonly readPosition: () => Promise<StorePosition>,
-    private readonly readHistoryId?: () => Promise<string>,
+    private readonly readHistory?: () => Promise<Description>,
   ) {
     this.#seen = start;
+    if (start?.history) this.#compare(start.history);
   }
 
   /** Must be called with each revision that the watch has reached. */
@@ -31,13 +34,17 @@ export class WatchedCluster {
    */
   async admit(replica: StorePosition): Promise<void> {
     const seen = (this.#seen ??= replica);
-    const historyId = this.readHistoryId && (await this.#read(this.readHistoryId));
-    // During an upgrade, only some replicas report it.
-    if (historyId && seen.historyId && historyId !== seen.historyId) throw clusterChanged();
-    if (historyId) this.#seen = { ...seen, historyId };
+    if (this.readHistory) this.#compare(await this.#read(this.readHistory));
     if (continues(replica, seen)) return;
     if (!continues(await this.#read(this.readPosition), seen)) throw clusterChanged();
     if (replica.cluster !== seen.cluster) throw unavailable('the replica belongs to another cluster');
+  }
+
+  #compare({ group, historyId }: Description): void {
+    // During an upgrade, only some replicas report it.
+    if (historyId === '') return;
+    if ((this.#historyIds.get(group) ?? historyId) !== historyId) throw clusterChanged();
+    this.#historyIds.set(group, historyId);
   }
 
   async #read<Value>(read: () => Promise<Value>): Promise<Value> {

@@ -187,6 +187,18 @@ describe('the recipes of a clerk, with a scripted replica', () => {
       expect(await granted).to.nested.include({ id: hasExpired ? '2' : '1', 'ended.aborted': false });
     });
 
+  it('resumes a watch at another group, but not in another history of the same group', async () => {
+    const history = (group: number, historyId: string) => ({ stateVersion: 16, group, historyId });
+    replica.describe = inTurn(history(1, 'a'), history(2, 'b'), history(1, 'c'));
+    replica.query = inTurn(page('k'));
+    const next = new Watched((await store.watch('k')).next());
+    await time.pass(10);
+    expect(next.outcome).to.equal('pending');
+    endWatch(unavailable);
+    await time.pass(1000);
+    expect(await rejection(next.promise, ClerkError)).to.include({ reason: 'WRONG_CLUSTER' });
+  });
+
   it('returns no lease whose time has passed before each response', async () => {
     replica.grantLease = () => clock.sleep(1500, closing).then(() => '1');
     replica.renewLease = () => clock.sleep(clock.now() < 6000 ? 1500 : 0, closing).then(() => 1);

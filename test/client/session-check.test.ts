@@ -12,7 +12,8 @@ describe('a write with a session in its metadata', () => {
       let stateVersion = 16;
       let disconnect = (): void => undefined;
       const replica: Partial<StoreConnection> = {
-        describe: () => Promise.resolve(calls.push('describe')).then(() => ({ stateVersion, historyId: '' })),
+        describe: () =>
+          Promise.resolve(calls.push('describe')).then(() => ({ stateVersion, historyId: '', group: 1 })),
         revokeLease: (id) => Promise.resolve(void calls.push(id)),
       };
       const store = withSessionCheck(

@@ -11,9 +11,10 @@ export async function describe(
   call: Call,
 ): Promise<DescribeResponse> {
   await barrier(call, replica);
-  const state = replica.group?.options.state;
+  const { group } = replica;
   // An engine without groups has no etcd API.
-  if (state === undefined) return { stateVersion: 0, historyId: '' };
+  if (group === undefined) return { stateVersion: 0, historyId: '', group: 0 };
+  const { state } = group.options;
   // The first session names the history. A watch needs that name before its first event.
   if (wantsHistoryId && state.version.hasRandomSessionIds && state.sessions.firstClientId === 0)
     await frontendFor(call, replica).propose({ kind: 'open-session', owner: replicasOwner }, call);
@@ -21,5 +22,6 @@ export async function describe(
   return {
     stateVersion: Math.min(state.version.number, otherVersion ?? Infinity),
     historyId: wantsHistoryId ? historyIdOf(state.sessions) : '',
+    group: group.number,
   };
 }

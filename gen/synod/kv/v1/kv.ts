@@ -115,6 +115,8 @@ export interface DescribeResponse {
    * unless it was requested.
    */
   historyId: string;
+  /** The number of the group whose history that is. Each group has its own id. */
+  group: number;
 }
 
 /** PipelineRequest is a frame of at most 256 operations and 2 MiB. */
@@ -895,7 +897,7 @@ export const DescribeRequest: MessageFns<DescribeRequest> = {
 };
 
 function createBaseDescribeResponse(): DescribeResponse {
-  return { stateVersion: 0, historyId: "" };
+  return { stateVersion: 0, historyId: "", group: 0 };
 }
 
 export const DescribeResponse: MessageFns<DescribeResponse> = {
@@ -905,6 +907,9 @@ export const DescribeResponse: MessageFns<DescribeResponse> = {
     }
     if (message.historyId !== "") {
       writer.uint32(18).string(message.historyId);
+    }
+    if (message.group !== 0) {
+      writer.uint32(24).uint32(message.group);
     }
     return writer;
   },
@@ -936,6 +941,14 @@ export const DescribeResponse: MessageFns<DescribeResponse> = {
             }
 
             message.historyId = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.group = reader.uint32();
             continue;
           }
         }
