@@ -50,6 +50,7 @@ const ofEnd = <Held>(
   },
 });
 
+/** Unlike `leases.grant`, it also succeeds if an earlier step has ended the session, so a preparation can rely on it. */
 const lease = (clerk: Namespace) => clerk.lease(ttlSeconds);
 const lock = (clerk: Namespace, name: string) => clerk.lock(name, { ttlSeconds });
 
@@ -60,7 +61,7 @@ export const clerkWrites: Record<string, ClerkWrite> = {
   'put with a lease': {
     after: 'leased',
     prepare: async (clerk, key) => {
-      const leaseId = await clerk.leases.grant(ttlSeconds);
+      const leaseId = (await lease(clerk)).id;
       return () => clerk.put(key, 'leased', { leaseId });
     },
   },
@@ -87,10 +88,7 @@ export const clerkWrites: Record<string, ClerkWrite> = {
   }),
   lease: ofGrant(async (clerk) => (await lease(clerk)).id),
   'leases.grant': ofGrant((clerk) => clerk.leases.grant(ttlSeconds)),
-  'leases.revoke': ofEnd(
-    (clerk) => clerk.leases.grant(ttlSeconds),
-    (id, clerk) => clerk.leases.revoke(id),
-  ),
+  'leases.revoke': ofEnd(lease, ({ id }, clerk) => clerk.leases.revoke(id)),
   'Lease.end': ofEnd(lease, (held) => held.end()),
   lock: ofLock(lock),
   tryLock: ofLock((clerk, name) => clerk.tryLock(name, { ttlSeconds })),
