@@ -2,8 +2,9 @@
 # file belongs to the first part that matches it.
 PARTS := shards durability labs processes system units
 
+# The two longest files of processes/ run here, where there is time for them.
 part_shards := scenarios/shards/ api/shards/ state/shards/ sim/shards sim/group- sim/balancing cli/shards processes/group- \
-  processes/dev-groups
+  processes/dev-groups processes/large-backups processes/long-keys
 part_durability := scenarios/durability/ compatibility/ backup/ storage/
 part_labs := scenarios/ sim/ contract/ engines/
 part_processes := processes/
