@@ -88,6 +88,8 @@ export interface EngineOptions<Link, Recovered> {
   readonly stateMachine: StateMachine<Result> & CommandChecker;
   /** Default: everything. */
   readonly disk?: DiskAllowance;
+  /** Whether followers may decide with the vote of their leader (R28). Default: no. */
+  readonly mayReportVotes?: () => boolean;
   /** Blocks votes until this replica is admitted (R11). */
   readonly voteGuard: VoteGuard;
   readonly clock: Clock;

@@ -50,6 +50,7 @@ function open(options: EngineOptions<OmnipaxosLink, RecoveredOmnipaxos>): Omnipa
     mayLead: (): boolean => hasState() && options.disk?.mayLead !== false,
     mayPropose: () => options.disk?.mayPropose !== false,
     mayAccept: () => options.disk?.mayAccept !== false,
+    mayReportVotes: options.mayReportVotes,
     isSaturated: (): boolean =>
       !hasState() && log.status().heldBytes > (options.statelessLogBytes ?? Infinity),
     ...(recovered === undefined ? {} : { recovered }),

@@ -14,7 +14,7 @@ import { keepResponseHistory, type ResponseHistory } from '../state/response-his
 import type { VersionedStore } from '../state/mvcc/store.js';
 import type { LeaseId } from '../state/mvcc/version.js';
 import type { ReplicaId, Slot } from '../replicated-log/ids.js';
-import { majorityOfVoters, type Membership } from '../replicated-log/membership.js';
+import { isSettled, majorityOfVoters, type Membership } from '../replicated-log/membership.js';
 import type { PeerRegistry } from '../replicated-log/peer-registry.js';
 import { VoteGuard } from '../replicated-log/vote-guard.js';
 import { shareable } from '../runtime/abort.js';
@@ -139,6 +139,7 @@ export class Replica<Opened extends Engine = Engine> {
           recovered: recovery?.recovered,
           loadedThrough: recovery?.loadedThrough,
           stateMachine: state,
+          mayReportVotes: () => state.version.reportsVotes && isSettled(state.membership),
           clock: options.clock,
           random: options.random,
           roundTimeoutMs: options.roundTimeoutMs,

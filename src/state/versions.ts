@@ -67,6 +67,8 @@ export interface StateVersion {
   readonly hasSessionIdGaps: boolean;
   /** Every replica reads the session in the metadata of an etcd write, and relays calls for the sessions of other groups. */
   readonly hasSessionMetadata: boolean;
+  /** Followers of `omnipaxos` decide with the vote of their leader (R28). */
+  readonly reportsVotes: boolean;
   /** A replica writes the snapshot format of the active version, so that replicas that are not upgraded yet can read it. */
   readonly snapshotFormat: number;
   /** Length of the digest. A version can only append fields; see `digestOf`. */
@@ -110,6 +112,7 @@ const initial: StateVersion = {
   hasQuotaHeadroom: false,
   hasSessionIdGaps: false,
   hasSessionMetadata: false,
+  reportsVotes: false,
   snapshotFormat: 1,
   digestBytes: 48,
 };
@@ -209,6 +212,7 @@ const withQuotaHeadroom: StateVersion = {
   hasQuotaHeadroom: true,
   hasSessionIdGaps: true,
   hasSessionMetadata: true,
+  reportsVotes: true,
 };
 
 const all = [

@@ -1,6 +1,9 @@
 const leastGatherMs = 2;
 const gatherLimitMs = 32;
 
+/** Of the writes of one replica, and likewise of its reads. */
+export const maxInflightBatches = 32;
+
 /**
  * Decides how long a batch waits for those in flight. A round trip that is long because of distance calls for several batches at once.
  * One that is long because the replicas are busy calls for fewer, since each costs messages and syncs.
@@ -9,9 +12,10 @@ export class BatchPace {
   #shortestMs = Infinity;
   #queuedMs = 0;
 
-  /** The time by which recent round trips have exceeded the shortest one, within limits. */
+  /** The time by which recent round trips have exceeded the shortest one, within limits. Batches are spread over a long round trip. */
   get gatherMs(): number {
-    return Math.max(leastGatherMs, this.#queuedMs);
+    const spreadMs = this.#shortestMs === Infinity ? 0 : this.#shortestMs / maxInflightBatches;
+    return Math.max(leastGatherMs, this.#queuedMs, Math.min(spreadMs, gatherLimitMs));
   }
 
   /** Records the time from submitting a batch to applying it. */

@@ -11,7 +11,7 @@ import { AcceptedLog, type LogState, type LogView } from './accepted-log.js';
 import { Election } from './election.js';
 import { Heartbeats } from './heartbeats.js';
 import { checkQuorumConnected } from './invariants.js';
-import type { LocalAck, Message, OmnipaxosRecord } from './messages.js';
+import type { Accepted, LocalAck, Message, OmnipaxosRecord } from './messages.js';
 import type { Phase } from './phase.js';
 import { SequencePaxos } from './sequence-paxos.js';
 import type { Step } from './step.js';
@@ -253,6 +253,16 @@ export class OmnipaxosCore {
   /** Sends followers what they lack of the entries and decisions below `end`. */
   sendThrough(end: Slot, peers = this.#options.peers()): void {
     this.#sequencePaxos.sendThrough(end, peers);
+  }
+
+  /** Lets a follower decide the entries below `end`, and returns whether it may (R28). Only a leader decides the end of an epoch (R20). */
+  reportVote(peer: ReplicaId, end: Slot): boolean {
+    return this.isInEpoch(end) && this.#sequencePaxos.reportVote(peer, end);
+  }
+
+  /** Counts the vote of this follower, whose records are on disk now. */
+  onVoteSynced(vote: Accepted): void {
+    this.#sequencePaxos.onVoteSynced(vote);
   }
 
   /** Returns the record of the decided index, unless it has been written with entries. */

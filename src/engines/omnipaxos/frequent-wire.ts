@@ -4,7 +4,7 @@ import type { Envelope, Header } from '../../replicated-log/header.js';
 import { ballotFromWire, plausible } from '../../replicated-log/wire.js';
 import type { FastCodec } from '../../rpc/peer-duplex.js';
 import { Reader, tagsOf, Writer } from '../../runtime/protobuf.js';
-import type { HeartbeatRequest, Message } from './messages.js';
+import type { AcceptDecide, Confirm, Confirmed, HeartbeatRequest, Message } from './messages.js';
 import { submitFromWire } from './wire.js';
 
 const named = (...names: string[]): string[] => names.map((name) => `synod.omnipaxos.v1.${name}`);
@@ -34,9 +34,12 @@ const entriesTags = tagsOf(named('AcceptDecide'), {
   first: 4,
   values: 5,
   decidedEnd: 6,
+  votedEnd: 7,
 });
 const acceptedTags = tagsOf(named('Accepted'), { ballot: 1, acceptedEnd: 2 });
-const numberedTags = tagsOf(named('Confirm', 'Confirmed', 'Submitted'), { ballot: 1, number: 2 });
+const submittedTags = tagsOf(named('Submitted'), { ballot: 1, number: 2 });
+const confirmTags = tagsOf(named('Confirm'), { ballot: 1, number: 2, asksVote: 3 });
+const confirmedTags = tagsOf(named('Confirmed'), { ballot: 1, number: 2, durableEnd: 3 });
 const submitTags = tagsOf(named('Submit'), { batch: 1 });
 const requestTags = tagsOf(named('ReadIndexRequest'), { number: 1, promised: 2 });
 const indexTags = tagsOf(named('ReadIndex'), { number: 1, end: 2 });
@@ -60,17 +63,22 @@ function writeFields(writer: Writer, message: Frequent): Writer {
       writeBallot(writer, entriesTags.ballot, message.ballot).number(entriesTags.sync, message.sync);
       writer.number(entriesTags.counter, message.counter).number(entriesTags.first, message.first);
       for (const value of message.values) writer.bytes(entriesTags.values, value);
-      return writer.number(entriesTags.decidedEnd, message.decidedEnd);
+      writer.number(entriesTags.decidedEnd, message.decidedEnd);
+      return writer.optionalNumber(entriesTags.votedEnd, message.votedEnd);
     case 'accepted':
       writeBallot(writer, acceptedTags.ballot, message.ballot);
       return writer.number(acceptedTags.acceptedEnd, message.acceptedEnd);
     case 'submit':
       return writer.bytes(submitTags.batch, message.value);
-    case 'submitted':
     case 'confirm':
+      writeBallot(writer, confirmTags.ballot, message.ballot).number(confirmTags.number, message.number);
+      return writer.number(confirmTags.asksVote, message.asksVote ? 1 : 0);
     case 'confirmed':
-      return writeBallot(writer, numberedTags.ballot, message.ballot).number(
-        numberedTags.number,
+      writeBallot(writer, confirmedTags.ballot, message.ballot).number(confirmedTags.number, message.number);
+      return writer.optionalNumber(confirmedTags.durableEnd, message.durableEnd);
+    case 'submitted':
+      return writeBallot(writer, submittedTags.ballot, message.ballot).number(
+        submittedTags.number,
         message.number,
       );
     case 'read-index-request':
@@ -120,21 +128,38 @@ function readValues(reader: Reader): Buffer[] {
   return values;
 }
 
+const readAcceptDecide = (reader: Reader): AcceptDecide => ({
+  kind: 'accept-decide',
+  ballot: reader.message(entriesTags.ballot, readBallot),
+  sync: readCount(reader, entriesTags.sync),
+  counter: readCount(reader, entriesTags.counter),
+  first: readCount(reader, entriesTags.first),
+  values: readValues(reader),
+  decidedEnd: readCount(reader, entriesTags.decidedEnd),
+  ...(reader.isNext(entriesTags.votedEnd) && { votedEnd: readCount(reader, entriesTags.votedEnd) }),
+});
+
+const readConfirm = (reader: Reader): Confirm => ({
+  kind: 'confirm',
+  ballot: reader.message(confirmTags.ballot, readBallot),
+  number: readCount(reader, confirmTags.number),
+  ...(reader.number(confirmTags.asksVote) !== 0 && { asksVote: true }),
+});
+
+const readConfirmed = (reader: Reader): Confirmed => ({
+  kind: 'confirmed',
+  ballot: reader.message(confirmedTags.ballot, readBallot),
+  number: readCount(reader, confirmedTags.number),
+  ...(reader.isNext(confirmedTags.durableEnd) && { durableEnd: readCount(reader, confirmedTags.durableEnd) }),
+});
+
 /** @throws Error if the message is invalid or of another kind */
 function readMessage(reader: Reader, header: Header): Frequent {
   const tag = reader.nextTag;
   reader.enterLast(tag);
   switch (tag) {
     case kindTags['accept-decide']:
-      return {
-        kind: 'accept-decide',
-        ballot: reader.message(entriesTags.ballot, readBallot),
-        sync: readCount(reader, entriesTags.sync),
-        counter: readCount(reader, entriesTags.counter),
-        first: readCount(reader, entriesTags.first),
-        values: readValues(reader),
-        decidedEnd: readCount(reader, entriesTags.decidedEnd),
-      };
+      return readAcceptDecide(reader);
     case kindTags.accepted:
       return {
         kind: 'accepted',
@@ -146,16 +171,13 @@ function readMessage(reader: Reader, header: Header): Frequent {
     case kindTags.submitted:
       return {
         kind: 'submitted',
-        ballot: reader.message(numberedTags.ballot, readBallot),
-        number: reader.number(numberedTags.number),
+        ballot: reader.message(submittedTags.ballot, readBallot),
+        number: reader.number(submittedTags.number),
       };
     case kindTags.confirm:
+      return readConfirm(reader);
     case kindTags.confirmed:
-      return {
-        kind: tag === kindTags.confirm ? 'confirm' : 'confirmed',
-        ballot: reader.message(numberedTags.ballot, readBallot),
-        number: readCount(reader, numberedTags.number),
-      };
+      return readConfirmed(reader);
     case kindTags['read-index-request']:
       return {
         kind: 'read-index-request',

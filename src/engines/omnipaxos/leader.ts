@@ -161,6 +161,7 @@ function adopt(
     adopted,
     followers,
     acceptedEnds: new Map([[me, 0]]),
+    reportedEnds: new Map(),
   };
   for (const [peer, { promise, timeout }] of promisedFollowers(phase)) {
     syncFollower(context, leading, peer, promise, timeout);
@@ -225,7 +226,7 @@ function sendPage(context: LeaderContext, phase: Leading, peer: ReplicaId, follo
     acceptsSubmissions: true,
   });
   if (last) {
-    const synced = { sync, counter: 0, sentEnd: end, sentDecidedEnd: decidedEnd, timeout };
+    const synced = { sync, counter: 0, sentEnd: end, sentDecidedEnd: decidedEnd, sentVotedEnd: 0, timeout };
     phase.followers.set(peer, { kind: 'synced', ...synced });
   } else {
     phase.followers.set(peer, { kind: 'syncing', sync, page: page + 1, next: end, timeout });
@@ -273,6 +274,32 @@ export function sendThrough(context: LeaderContext, phase: Leading, peer: Replic
   }
 }
 
+/** Lets a follower decide the entries below `end` with its own vote (R28). Returns false if it must wait for the decision instead. */
+export function reportVote(context: LeaderContext, phase: Leading, peer: ReplicaId, end: Slot): boolean {
+  const { me, epoch, step } = context;
+  const { ballot, acceptedEnds, reportedEnds } = phase;
+  const follower = phase.followers.get(peer);
+  const isDurable = end <= (acceptedEnds.get(me) ?? 0);
+  if (!isDurable || follower?.kind !== 'synced' || !includesMajority(epoch, [me, peer])) return false;
+  if (end <= follower.sentVotedEnd) return true;
+  sendThrough(context, phase, peer, end);
+  reportedEnds.set(peer, Math.max(reportedEnds.get(peer) ?? 0, end));
+  follower.sentVotedEnd = end;
+  follower.counter += 1;
+  const { sync, counter, sentEnd: first, sentDecidedEnd: decidedEnd } = follower;
+  step.send(peer, {
+    kind: 'accept-decide',
+    ballot,
+    sync,
+    counter,
+    first,
+    values: [],
+    decidedEnd,
+    votedEnd: end,
+  });
+  return true;
+}
+
 /**
  * Records that a member, possibly this one, has persisted the log through `acceptedEnd`. Entries persisted by a
  * majority of the voters are decided.
@@ -287,7 +314,11 @@ export function onAccepted(
   // A log never shrinks under one ballot, so a late acknowledgement can be ignored.
   acceptedEnds.set(from, Math.max(acceptedEnds.get(from) ?? 0, acceptedEnd));
   const follower = followers.get(from);
-  if (follower?.kind === 'synced') follower.timeout = initialAckTimeout();
+  if (follower?.kind === 'synced') {
+    follower.timeout = initialAckTimeout();
+    // It needs no message for what it decides itself.
+    follower.sentDecidedEnd = Math.max(follower.sentDecidedEnd, Math.min(follower.sentVotedEnd, acceptedEnd));
+  }
   if (acceptedEnd <= log.decidedEnd) return;
   for (const voter of epoch.voters) {
     const end = acceptedEnds.get(voter) ?? 0;

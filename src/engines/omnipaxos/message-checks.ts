@@ -40,7 +40,7 @@ export function messageProblem(
       return (
         ballotProblem(options, message.ballot, from, from) ??
         valueProblem(options, message.values) ??
-        decidedProblem(message.decidedEnd, endOf(message))
+        decidedProblem(Math.max(message.decidedEnd, message.votedEnd ?? 0), endOf(message))
       );
     case 'accepted':
       return ballotProblem(options, message.ballot, from, me) ?? voteProblem(core, message);

@@ -96,6 +96,8 @@ export interface AcceptDecide {
   readonly first: Slot;
   readonly values: readonly Uint8Array[];
   readonly decidedEnd: Slot;
+  /** The leader has persisted its log below this slot, so the receiver's own vote completes a majority (R28). */
+  readonly votedEnd?: Slot;
 }
 
 /** The sender has persisted its log below `acceptedEnd` under this ballot. */
@@ -135,6 +137,8 @@ export interface Confirm {
   readonly kind: 'confirm';
   readonly ballot: Ballot;
   readonly number: number;
+  /** Asks for `durableEnd`. */
+  readonly asksVote?: true;
 }
 
 /** The ballot was the sender's promise when this message was sent. */
@@ -142,6 +146,8 @@ export interface Confirmed {
   readonly kind: 'confirmed';
   readonly ballot: Ballot;
   readonly number: number;
+  /** The sender has never had a durable vote under this ballot from this slot on (R28). Absent if its log is damaged. */
+  readonly durableEnd?: Slot;
 }
 
 export type SequencePaxosMessage =

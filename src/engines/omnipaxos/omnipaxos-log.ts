@@ -20,6 +20,7 @@ import type { CancelSignal } from '../../runtime/cancellation.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
 import type { Trace } from '../../runtime/events.js';
 import type { SliceLimits } from '../../runtime/time-slices.js';
+import { maxInflightBatches } from './batch-pace.js';
 import type { OmnipaxosPeer } from './peer.js';
 import type { Phase } from './phase.js';
 import { ReadBarrier } from './read-barrier.js';
@@ -53,8 +54,6 @@ const leaderlessElectionTimeouts = 5;
 /** Undecided slots up to which the log is filled at a time. The commands of clients pass between these slices. */
 const maxOpenNoOps = 16;
 
-/** Batches of this replica in flight. */
-const maxInflightBatches = 32;
 /** No further batch leaves while this much is in flight, because heartbeats wait behind it on the same stream. */
 const maxInflightBytes = 4 * 1024 * 1024;
 
@@ -123,6 +122,7 @@ export class OmnipaxosLog<Result> implements ReplicatedLog<Result> {
     peer.onCoreEvent((event) => {
       if (event.kind === 'compacted') onPeerCompacted(event.peer, event.floor);
       else if (event.kind === 'synchronized') this.#flushSoon();
+      else if (event.kind === 'voted') this.#submissions.informOrigins();
     });
   }
 
@@ -273,7 +273,7 @@ export class OmnipaxosLog<Result> implements ReplicatedLog<Result> {
 
   #onDecided(): void {
     // Otherwise the messages of the next round carry the decision.
-    if (!this.#hasWaiting()) this.#submissions.reportDecided();
+    if (!this.#hasWaiting()) this.#submissions.informOrigins();
     // The next message may be a Prepare of the next epoch, which is dropped unless this one is applied (R20).
     if (this.#peer.isEpochDecided) this.#loop.advance();
     this.#flushSoon();
@@ -292,7 +292,7 @@ export class OmnipaxosLog<Result> implements ReplicatedLog<Result> {
       if (submissions.hasGathered) submissions.startRound();
     }
     this.#flushTimer = undefined;
-    submissions.reportDecided();
+    submissions.informOrigins();
   };
 
   #submitBatch(): void {

@@ -41,6 +41,8 @@ export interface OmnipaxosPeerOptions {
   readonly mayAccept?: () => boolean;
   /** While it returns true, the peer promises and accepts nothing, as if its disk were full. */
   readonly isSaturated?: () => boolean;
+  /** While it returns true, followers may decide before their leader (R28). Default: never. */
+  readonly mayReportVotes?: (() => boolean) | undefined;
   readonly clock: Clock;
   readonly random: Random;
   readonly electionTimeoutMs: number;
@@ -91,6 +93,7 @@ export class OmnipaxosPeer {
   readonly #connections: PeerConnections;
   readonly #journal: Journal<OmnipaxosRecord>;
   readonly #mayPropose: () => boolean;
+  readonly #mayReportVotes: (() => boolean) | undefined;
   readonly #votingAllowed: Promise<void>;
   readonly #ticker: Ticker;
   readonly #roundLength: RoundLength;
@@ -117,6 +120,7 @@ export class OmnipaxosPeer {
     this.#journal = journal;
     this.#votingAllowed = voteGuard.votingAllowed;
     this.#mayPropose = options.mayPropose ?? (() => true);
+    this.#mayReportVotes = options.mayReportVotes;
     this.#trace = trace;
     this.#onFatalError = options.onFatalError ?? crashProcess;
     this.#unapplied = new Map(recovered?.unapplied);
@@ -241,6 +245,15 @@ export class OmnipaxosPeer {
       this.#core.sendThrough(this.decidedEnd, peers && [...peers]);
       this.#fanout.watchBacklogs();
     });
+  }
+
+  /** Sends a follower what it needs to decide the slots below `end`: the decision, or the vote of this leader. Returns false without either. */
+  letDecide(follower: ReplicaId, end: Slot): boolean {
+    let isSent = end <= this.decidedEnd;
+    if (isSent) this.sendDecided([follower]);
+    else if (this.#mayReportVotes?.() === true)
+      this.#run(() => (isSent = this.#core.reportVote(follower, end)));
+    return isSent;
   }
 
   get leadership(): Leadership {
@@ -480,6 +493,7 @@ export class OmnipaxosPeer {
     if (outgoing.kind === 'send') {
       this.#pendingVotes.onReleased(outgoing);
       this.#connections.send(outgoing.to, outgoing.message);
+      if (outgoing.message.kind === 'accepted') this.#core.onVoteSynced(outgoing.message);
     } else this.#core.handleLocalAck(outgoing);
   }
 

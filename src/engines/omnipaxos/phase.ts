@@ -76,6 +76,8 @@ export interface Leading {
   readonly followers: Map<ReplicaId, Follower>;
   /** How much of the log each member, including this one, has persisted under this ballot. */
   readonly acceptedEnds: Map<ReplicaId, Slot>;
+  /** How much of its own vote this leader has reported to each follower, in any session (R28). */
+  readonly reportedEnds: Map<ReplicaId, Slot>;
 }
 
 export type Phase = Recovering | AwaitingSync | Following | Preparing | Leading;
@@ -114,6 +116,7 @@ export type Follower =
       counter: number;
       sentEnd: Slot;
       sentDecidedEnd: Slot;
+      sentVotedEnd: Slot;
       timeout: AckTimeout;
     }
   /** Fetches a snapshot, and then requests a Prepare. */

@@ -4,8 +4,12 @@
  * more. A follower asks the leader for this index. Reads continue when the local log is applied up to the index. Nothing is
  * written to disk.
  *
- * One round runs at a time. A read or a request that arrives after the first message of a round was sent joins the next
- * round. A request needs no round if its sender and the leader are a majority, because it carries the sender's promise.
+ * A follower can have decided more than its leader (R28). The index therefore includes the votes that the leader has reported, except
+ * those that their receiver, in its confirmation, says it has not matched.
+ *
+ * A read or a request that arrives after the first message of a round was sent joins the next round. Rounds overlap if they are long,
+ * and a response also counts for all earlier ones. A request needs no round if its sender and the leader are a majority, because it
+ * carries the sender's promise.
  */
 import { compareBallots } from '../../replicated-log/ballot.js';
 import { firstNumber } from '../../replicated-log/batch.js';
@@ -14,8 +18,9 @@ import type { ReplicaId, Slot } from '../../replicated-log/ids.js';
 import { includesMajority } from '../../replicated-log/membership.js';
 import { PendingReads, type ReadBatch } from '../../replicated-log/pending-reads.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
-import type { Clock } from '../../runtime/clock.js';
+import type { Clock, Timer } from '../../runtime/clock.js';
 import type { Trace } from '../../runtime/events.js';
+import { BatchPace, maxInflightBatches } from './batch-pace.js';
 import type { ReadIndexRequest } from './messages.js';
 import type { OmnipaxosPeer } from './peer.js';
 
@@ -28,6 +33,14 @@ export interface ReadBarrierOptions {
   readonly trace: Trace | undefined;
 }
 
+/** A follower may have decided the slots below `end`, although its leader has not. */
+interface Report {
+  readonly follower: ReplicaId;
+  end: Slot;
+}
+
+const endOf = (reports: readonly Report[]): Slot => reports.reduce((most, { end }) => Math.max(most, end), 0);
+
 /** A round that determines the read index of some reads. */
 interface Round {
   /** A leader collects confirmations, and a follower asks its leader. */
@@ -37,8 +50,10 @@ interface Round {
   readonly reads: ReadBatch;
   /** At the leader: the requests of followers, with their numbers. */
   readonly requests: readonly (readonly [ReplicaId, number])[];
-  /** At the leader: everything acknowledged before the round started is below this slot. */
+  readonly startMs: number;
+  /** At the leader: everything that a leader had decided when the round started is below this slot. */
   readonly end: Slot;
+  readonly reports: readonly Report[];
   readonly confirmed: ReplicaId[];
 }
 
@@ -47,7 +62,10 @@ export class ReadBarrier {
   readonly #reads = new PendingReads();
   /** Requests of followers that wait for the next round. */
   readonly #requests = new Map<ReplicaId, number>();
-  #round: Round | undefined;
+  /** Those without an index yet, the oldest first. */
+  #rounds: Round[] = [];
+  readonly #pace = new BatchPace();
+  #paceTimer: Timer | undefined;
   #lastNumber: number;
   /**
    * The peers that were the first to confirm, with this replica a majority. Only they are asked, until the next election timeout or
@@ -63,7 +81,7 @@ export class ReadBarrier {
     // An answer to a request of an earlier start may still arrive.
     this.#lastNumber = firstNumber(peer.registry);
     peer.onCoreEvent((event) => {
-      if (event.kind === 'confirmed') this.#confirmed(event.peer, event.number);
+      if (event.kind === 'confirmed') this.#confirmed(event.peer, event.number, event.durableEnd);
       else if (event.kind === 'synchronized') this.restart();
       else if (event.kind === 'disconnected') this.#askAll();
       else if (event.kind === 'client-message') {
@@ -72,6 +90,7 @@ export class ReadBarrier {
         else if (message.kind === 'read-index') this.#received(message.number, message.end);
       }
     });
+    peer.onDecided(() => this.#finishConfirmed());
     peer.onLeadershipChange(() => this.restart());
     peer.onTick(() => {
       this.#askAll();
@@ -96,7 +115,8 @@ export class ReadBarrier {
   restart(): void {
     // The confirmations were for another ballot, and the recorded index may never be applied.
     this.#reads.requeueAll();
-    this.#round = undefined;
+    this.#rounds = [];
+    this.#pace.reset();
     this.#confirmers = undefined;
     this.#requests.clear();
     const refusal = this.#options.refusal();
@@ -106,34 +126,52 @@ export class ReadBarrier {
 
   close(): void {
     this.#closed = true;
-    this.#round = undefined;
+    this.#rounds = [];
+    this.#paceTimer?.cancel();
     this.#reads.failAll({ kind: 'closed' });
   }
 
-  /** Starts a round at the end of this turn, so that all reads of the turn share it, unless one is running or nothing waits. */
+  /** Starts a round at the end of this turn, so that all reads of the turn share it, unless it is too early or nothing waits. */
   #beginSoon(): void {
-    if (this.#isBeginDue || this.#round !== undefined) return;
-    if (!this.#reads.hasQueued() && this.#requests.size === 0) return;
+    if (this.#isBeginDue || this.#closed) return;
+    if ((!this.#reads.hasQueued() && this.#requests.size === 0) || !this.#mayBegin()) return;
     this.#isBeginDue = true;
     this.#options.clock.timer(0, () => this.#begin());
   }
 
+  /** A round waits briefly for the previous one. */
+  #mayBegin(): boolean {
+    const { clock } = this.#options;
+    const previous = this.#rounds.at(-1);
+    if (previous === undefined) return true;
+    if (this.#paceTimer !== undefined || this.#rounds.length >= maxInflightBatches) return false;
+    const waitMs = previous.startMs + this.#pace.gatherMs - clock.now();
+    if (waitMs <= 0) return true;
+    this.#paceTimer = clock.timer(waitMs, () => {
+      this.#paceTimer = undefined;
+      this.#beginSoon();
+    });
+    return false;
+  }
+
   #begin(): void {
-    const { peer, trace } = this.#options;
+    const { peer, clock, trace } = this.#options;
     const { core, registry } = peer;
     const ballot = core.submissionBallot;
     this.#isBeginDue = false;
     if (this.#closed || ballot === undefined) return;
     this.#lastNumber += 1;
-    this.#round = {
+    this.#rounds.push({
       kind: ballot.replica === registry.me ? 'confirming' : 'asking',
       number: this.#lastNumber,
       epoch: core.epoch.number,
       reads: this.#reads.takeQueued(),
       requests: this.#requests.size === 0 ? [] : [...this.#requests],
+      startMs: clock.now(),
       end: this.#readIndex(),
+      reports: this.#openReports(),
       confirmed: [],
-    };
+    });
     if (this.#requests.size > 0) this.#requests.clear();
     trace?.('barrier-asked', {});
     this.#send();
@@ -145,10 +183,10 @@ export class ReadBarrier {
     this.#send();
   }
 
-  /** Sends the messages of the current round, for the first time or again. */
+  /** Sends the messages of the latest round, for the first time or again. */
   #send(): void {
     const { peer } = this.#options;
-    const round = this.#round;
+    const round = this.#rounds.at(-1);
     if (round?.kind === 'confirming') peer.confirmLeadership(round.number, this.#confirmers);
     const leader = peer.core.submissionBallot?.replica;
     if (round?.kind !== 'asking' || leader === undefined) return;
@@ -160,44 +198,70 @@ export class ReadBarrier {
     return Math.max(peer.decidedEnd, peer.adoptedEnd);
   }
 
+  #openReports(): Report[] {
+    const { phase, log } = this.#options.peer.core;
+    const reports: Report[] = [];
+    if (phase.kind === 'leading')
+      for (const [follower, end] of phase.reportedEnds)
+        if (end > log.decidedEnd) reports.push({ follower, end });
+    return reports;
+  }
+
   #requested(from: ReplicaId, { number, promised }: ReadIndexRequest): void {
     const { leadership, core, registry } = this.#options.peer;
     if (leadership.kind !== 'leading') return;
     const confirms = compareBallots(promised, leadership.ballot) === 0;
     if (confirms && includesMajority(core.epoch, [registry.me, from])) {
       // Other reads may have arrived after the request was sent, so it confirms nothing for them.
-      this.#respond(from, number, this.#readIndex());
+      this.#respond(from, number, Math.max(this.#readIndex(), endOf(this.#openReports())));
       return;
     }
     this.#requests.set(from, number);
     this.#beginSoon();
   }
 
-  #confirmed(from: ReplicaId, number: number): void {
+  /** The rounds whose reads had all arrived when the message with this number was sent. */
+  #roundsThrough(kind: Round['kind'], number: number): Round[] {
+    const index = this.#rounds.findIndex((round) => round.kind === kind && round.number === number);
+    return this.#rounds.slice(0, index + 1);
+  }
+
+  #confirmed(from: ReplicaId, number: number, durableEnd = Infinity): void {
+    for (const { confirmed, reports } of this.#roundsThrough('confirming', number)) {
+      if (!confirmed.includes(from)) confirmed.push(from);
+      for (const report of reports)
+        if (report.follower === from) report.end = Math.min(report.end, durableEnd);
+    }
+    this.#finishConfirmed();
+  }
+
+  #finishConfirmed(): void {
     const { peer } = this.#options;
-    const round = this.#round;
-    if (round?.kind !== 'confirming' || round.number !== number) return;
-    if (!round.confirmed.includes(from)) round.confirmed.push(from);
-    if (!includesMajority(peer.core.epoch, round.confirmed)) return;
-    this.#confirmers ??= round.confirmed.filter((id) => id !== peer.registry.me);
-    for (const [follower, asked] of round.requests) this.#respond(follower, asked, round.end);
-    this.#finish(round, round.end);
+    for (let [round] = this.#rounds; round?.kind === 'confirming'; [round] = this.#rounds) {
+      if (!includesMajority(peer.core.epoch, round.confirmed)) return;
+      // With full disks, the decision may never come. A further confirmation can then lower the index.
+      if (endOf(round.reports) > peer.decidedEnd) return;
+      const end = Math.max(round.end, endOf(round.reports));
+      this.#confirmers ??= round.confirmed.filter((id) => id !== peer.registry.me);
+      this.#finishOldest(round, end);
+      for (const [follower, asked] of round.requests) this.#respond(follower, asked, end);
+    }
   }
 
   #respond(follower: ReplicaId, number: number, end: Slot): void {
     const { peer } = this.#options;
     // The follower applies the log up to the index without further delay.
-    peer.sendDecided([follower]);
+    peer.letDecide(follower, end);
     peer.send(follower, { kind: 'read-index', number, end });
   }
 
   #received(number: number, end: Slot): void {
-    const round = this.#round;
-    if (round?.kind === 'asking' && round.number === number) this.#finish(round, end);
+    for (const round of this.#roundsThrough('asking', number)) this.#finishOldest(round, end);
   }
 
-  #finish(round: Round, end: Slot): void {
-    this.#round = undefined;
+  #finishOldest(round: Round, end: Slot): void {
+    this.#rounds.shift();
+    this.#pace.observe(this.#options.clock.now() - round.startMs);
     void this.#release(round, end);
     this.#beginSoon();
   }

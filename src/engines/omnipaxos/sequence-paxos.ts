@@ -1,10 +1,11 @@
 import { compareBallots, epochOfBallot, type Ballot } from '../../replicated-log/ballot.js';
 import type { ReplicaId, Slot } from '../../replicated-log/ids.js';
-import type { Epoch } from '../../replicated-log/membership.js';
+import { includesMajority, type Epoch } from '../../replicated-log/membership.js';
 import type { AcceptedLog } from './accepted-log.js';
 import { requestPrepare, onAcceptDecide, onAcceptSync, onPrepare, recovering } from './follower.js';
 import type { Election } from './election.js';
 import { checkFreshBallot } from './invariants.js';
+import { KnownVotes } from './known-votes.js';
 import {
   append,
   tryLead,
@@ -13,6 +14,7 @@ import {
   onNotAccepted,
   onPageReceived,
   onPromise,
+  reportVote,
   sendPrepare,
   broadcastPrepare,
   sendThrough,
@@ -20,6 +22,7 @@ import {
 } from './leader.js';
 import type {
   AcceptDecide,
+  Accepted,
   AcceptSync,
   Compacted,
   Confirm,
@@ -47,6 +50,7 @@ export class SequencePaxos {
   readonly #context: LeaderContext;
   readonly #election: Election;
   readonly #log: AcceptedLog;
+  readonly #votes: KnownVotes;
   readonly #step: Step;
   readonly #mayAccept: () => boolean;
   /** The highest ballot in a refusal. Only used to redirect clients. */
@@ -63,6 +67,7 @@ export class SequencePaxos {
     this.#context = { ...options, nextSync };
     this.#election = election;
     this.#log = options.log;
+    this.#votes = new KnownVotes(options.log);
     this.#step = options.step;
     this.#mayAccept = options.mayAccept;
   }
@@ -124,7 +129,23 @@ export class SequencePaxos {
 
   /** Asks a peer whether its promise is still this leader's ballot. @throws RangeError unless this replica leads */
   confirmLeadership(peer: ReplicaId, number: number): void {
-    this.#step.send(peer, { kind: 'confirm', ballot: this.#leading('asked to confirm').ballot, number });
+    const { ballot, reportedEnds } = this.#leading('asked to confirm');
+    const asksVote = (reportedEnds.get(peer) ?? 0) > this.#log.decidedEnd;
+    this.#step.send(peer, { kind: 'confirm', ballot, number, ...(asksVote && { asksVote }) });
+  }
+
+  reportVote(peer: ReplicaId, end: Slot): boolean {
+    return this.phase.kind === 'leading' && reportVote(this.#context, this.phase, peer, end);
+  }
+
+  /** Counts the vote of this follower, whose records are on disk now. */
+  onVoteSynced(vote: Accepted): void {
+    this.#votes.onOwnVote(vote);
+    this.#decideByVotes();
+  }
+
+  #decideByVotes(): void {
+    if (this.phase.kind === 'following') this.#log.decide(this.#votes.chosenEnd(this.phase.ballot));
   }
 
   #leading(what: string): Leading {
@@ -162,6 +183,7 @@ export class SequencePaxos {
     const context = this.#context;
     if (ack.kind === 'local-accepted') {
       if (phase.kind === 'leading') onAccepted(context, phase, this.#context.me, ack);
+      if (ack.acceptedEnd > this.#log.decidedEnd) this.#step.emit({ kind: 'voted' });
     } else if (phase.kind === 'preparing') {
       this.#election.onClaimDurable(ack.ballot);
       const preparing: Preparing = { ...phase, isPromiseDurable: true };
@@ -265,6 +287,10 @@ export class SequencePaxos {
     if (this.#hasOtherBallot(from, message.ballot) || this.phase.kind !== 'following') return;
     if (message.values.length > 0 && this.#leaveUnlessAccepting()) return;
     this.phase = onAcceptDecide(this.#context, this.phase, from, message);
+    const { ballot, votedEnd } = message;
+    if (votedEnd === undefined || !includesMajority(this.#context.epoch, [this.#context.me, from])) return;
+    this.#votes.onReport({ ballot, acceptedEnd: votedEnd });
+    this.#decideByVotes();
   }
 
   /** Stops following if no entries may be taken, and returns true then. A later tick asks the leader for what was missed. */
@@ -274,12 +300,21 @@ export class SequencePaxos {
     return true;
   }
 
-  #handleConfirm(from: ReplicaId, { ballot, number }: Confirm): void {
+  #handleConfirm(from: ReplicaId, { ballot, number, asksVote }: Confirm): void {
     // A full disk keeps this replica from promising the ballot. A read only needs to know that it has promised no higher one (R7).
     const cannotPromise =
       !this.#context.hasSpace() && this.#log.isIntact && compareBallots(ballot, this.#log.promised) > 0;
     if (!cannotPromise && this.#hasOtherBallot(from, ballot)) return;
-    this.#step.send(from, { kind: 'confirmed', ballot, number });
+    const durableEnd = asksVote && this.#votes.durableEnd(ballot);
+    // The vote may have been lost, and a full disk prevents the AcceptSync that would repeat it. The floor can come from a snapshot (R12).
+    if (durableEnd !== undefined && durableEnd > this.#log.floor && this.phase.kind !== 'following')
+      this.#step.send(from, { kind: 'accepted', ballot, acceptedEnd: durableEnd });
+    this.#step.send(from, {
+      kind: 'confirmed',
+      ballot,
+      number,
+      ...(durableEnd !== undefined && { durableEnd }),
+    });
   }
 
   #handleCompacted(from: ReplicaId, { ballot, floor }: Compacted): void {
@@ -349,7 +384,12 @@ export class SequencePaxos {
         onAccepted(context, phase, from, message);
         break;
       case 'confirmed':
-        this.#step.emit({ kind: 'confirmed', peer: from, number: message.number });
+        this.#step.emit({
+          kind: 'confirmed',
+          peer: from,
+          number: message.number,
+          durableEnd: message.durableEnd,
+        });
     }
   }
 }

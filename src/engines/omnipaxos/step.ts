@@ -6,7 +6,14 @@ export type CoreEvent =
   /** A peer has truncated entries below `floor` that are missing here: a snapshot is needed. */
   | { readonly kind: 'compacted'; readonly peer: ReplicaId; readonly floor: Slot }
   /** The peer's promise was this leader's ballot when it answered the confirmation request `number`. */
-  | { readonly kind: 'confirmed'; readonly peer: ReplicaId; readonly number: number }
+  | {
+      readonly kind: 'confirmed';
+      readonly peer: ReplicaId;
+      readonly number: number;
+      readonly durableEnd?: Slot | undefined;
+    }
+  /** This leader has persisted entries that are not decided yet. */
+  | { readonly kind: 'voted' }
   | { readonly kind: 'disconnected'; readonly peer: ReplicaId }
   /** This replica starts to lead, or its log has become a prefix of the log of its leader. */
   | { readonly kind: 'synchronized' }

@@ -145,14 +145,12 @@ export class Submissions {
     }
   }
 
-  /** Sends the decided index at once to the followers that wait for their batches. */
-  reportDecided(): void {
+  /** Sends the decision or the vote of this leader at once to the followers that wait for their batches. */
+  informOrigins(): void {
+    const peer = this.#peer;
     const appended = this.#appended;
-    while (appended[0] !== undefined && appended[0].slot < this.#peer.decidedEnd) {
-      const { origin } = appended[0];
+    while (appended[0] !== undefined && peer.letDecide(appended[0].origin, appended[0].slot + 1))
       appended.shift();
-      this.#peer.sendDecided([origin]);
-    }
   }
 
   /** Submits the batches that the current leader does not have. */

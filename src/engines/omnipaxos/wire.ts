@@ -2,6 +2,8 @@ import type { Ballot as BallotMessage } from '../../../gen/synod/log/v1/ballot.j
 import type {
   AcceptDecide as AcceptDecideMessage,
   AcceptSync as AcceptSyncMessage,
+  Confirm as ConfirmMessage,
+  Confirmed as ConfirmedMessage,
   ExchangeRequest,
   HeartbeatRequest as HeartbeatRequestMessage,
   Message as WireMessage,
@@ -22,7 +24,7 @@ import {
 } from '../../replicated-log/wire.js';
 import type { Codec } from '../../rpc/peer-method.js';
 import { errorMessage } from '../../runtime/errors.js';
-import type { HeartbeatRequest, Message, Prepare, Promised, Submit } from './messages.js';
+import type { Confirm, Confirmed, HeartbeatRequest, Message, Prepare, Promised, Submit } from './messages.js';
 
 type WireKind = NonNullable<WireMessage['kind']>;
 
@@ -61,9 +63,9 @@ function kindToWire(message: Message): WireKind {
     case 'page-received':
       return { $case: 'pageReceived', value: { ...message, ballot: ballotToWire(message.ballot) } };
     case 'accept-decide': {
-      const { sync, counter, first, decidedEnd } = message;
+      const { sync, counter, first, decidedEnd, votedEnd } = message;
       const { ballot, values } = entriesToWire(message);
-      return { $case: 'acceptDecide', value: { ballot, sync, counter, first, values, decidedEnd } };
+      return { $case: 'acceptDecide', value: { ballot, sync, counter, first, values, decidedEnd, votedEnd } };
     }
     case 'accepted':
       return {
@@ -77,9 +79,12 @@ function kindToWire(message: Message): WireKind {
     case 'compacted':
       return { $case: 'behind', value: { ...message, ballot: ballotToWire(message.ballot) } };
     case 'confirm':
-      return { $case: 'confirm', value: { number: message.number, ballot: ballotToWire(message.ballot) } };
+      return {
+        $case: 'confirm',
+        value: { asksVote: false, ...message, ballot: ballotToWire(message.ballot) },
+      };
     case 'confirmed':
-      return { $case: 'confirmed', value: { number: message.number, ballot: ballotToWire(message.ballot) } };
+      return { $case: 'confirmed', value: { ...message, ballot: ballotToWire(message.ballot) } };
     case 'submit':
       return { $case: 'submit', value: { batch: bytesToWire(message.value) } };
     case 'submitted':
@@ -131,6 +136,20 @@ const promiseFromWire = (message: PromiseMessage): Promised => ({
   last: message.last,
 });
 
+const confirmFromWire = ({ ballot, number, asksVote }: ConfirmMessage): Confirm => ({
+  kind: 'confirm',
+  number: plausible('number', number),
+  ballot: ballotFromWire(ballot),
+  ...(asksVote && { asksVote }),
+});
+
+const confirmedFromWire = ({ ballot, number, durableEnd }: ConfirmedMessage): Confirmed => ({
+  kind: 'confirmed',
+  number: plausible('number', number),
+  ballot: ballotFromWire(ballot),
+  ...(durableEnd !== undefined && { durableEnd: plausible('durable end', durableEnd) }),
+});
+
 /** @throws Error unless the value is a batch of the sender */
 export function submitFromWire(value: Uint8Array, { from, incarnation }: Header): Submit {
   const batch = decodeBatch(value);
@@ -168,7 +187,8 @@ function kindFromWire({ $case, value }: WireKind, header: Header): Message {
     case 'acceptDecide': {
       const counter = plausible('counter', value.counter);
       const { ballot, sync, first, values, decidedEnd } = entriesFromWire(value);
-      return { kind: 'accept-decide', ballot, sync, counter, first, values, decidedEnd };
+      const vote = value.votedEnd !== undefined && { votedEnd: plausible('voted end', value.votedEnd) };
+      return { kind: 'accept-decide', ballot, sync, counter, first, values, decidedEnd, ...vote };
     }
     case 'accepted': {
       const acceptedEnd = plausible('accepted end', value.acceptedEnd);
@@ -183,10 +203,9 @@ function kindFromWire({ $case, value }: WireKind, header: Header): Message {
       return { kind: 'compacted', ballot: ballotFromWire(value.ballot), floor };
     }
     case 'confirm':
-    case 'confirmed': {
-      const number = plausible('number', value.number);
-      return { kind: $case, ballot: ballotFromWire(value.ballot), number };
-    }
+      return confirmFromWire(value);
+    case 'confirmed':
+      return confirmedFromWire(value);
     case 'submit':
       return submitFromWire(value.batch, header);
     case 'submitted':

@@ -219,6 +219,11 @@ export interface AcceptDecide {
   values: Buffer[];
   /** First slot that is not decided at the leader. */
   decidedEnd: number;
+  /**
+   * The leader has persisted its log below this slot under this ballot. It reports
+   * this only to a follower with which it is a majority, from state version 16 on.
+   */
+  votedEnd?: number | undefined;
 }
 
 /**
@@ -266,6 +271,11 @@ export interface Confirm {
     | undefined;
   /** Number of the confirmation round under this ballot. */
   number: number;
+  /**
+   * Whether the response must have durable_end, because the receiver may have
+   * decided more than the leader.
+   */
+  asksVote: boolean;
 }
 
 /**
@@ -278,6 +288,11 @@ export interface Confirmed {
     | undefined;
   /** Number of the Confirm. */
   number: number;
+  /**
+   * The sender has never persisted a vote under this ballot for this slot or a later
+   * one. Absent unless requested, and if the sender's log is damaged.
+   */
+  durableEnd?: number | undefined;
 }
 
 /**
@@ -1314,7 +1329,7 @@ export const PageReceived: MessageFns<PageReceived> = {
 };
 
 function createBaseAcceptDecide(): AcceptDecide {
-  return { ballot: undefined, sync: 0, counter: 0, first: 0, values: [], decidedEnd: 0 };
+  return { ballot: undefined, sync: 0, counter: 0, first: 0, values: [], decidedEnd: 0, votedEnd: undefined };
 }
 
 export const AcceptDecide: MessageFns<AcceptDecide> = {
@@ -1336,6 +1351,9 @@ export const AcceptDecide: MessageFns<AcceptDecide> = {
     }
     if (message.decidedEnd !== 0) {
       writer.uint32(48).uint64(message.decidedEnd);
+    }
+    if (message.votedEnd !== undefined) {
+      writer.uint32(56).uint64(message.votedEnd);
     }
     return writer;
   },
@@ -1399,6 +1417,14 @@ export const AcceptDecide: MessageFns<AcceptDecide> = {
             }
 
             message.decidedEnd = longToNumber(reader.uint64());
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.votedEnd = longToNumber(reader.uint64());
             continue;
           }
         }
@@ -1621,7 +1647,7 @@ export const Behind: MessageFns<Behind> = {
 };
 
 function createBaseConfirm(): Confirm {
-  return { ballot: undefined, number: 0 };
+  return { ballot: undefined, number: 0, asksVote: false };
 }
 
 export const Confirm: MessageFns<Confirm> = {
@@ -1631,6 +1657,9 @@ export const Confirm: MessageFns<Confirm> = {
     }
     if (message.number !== 0) {
       writer.uint32(16).uint64(message.number);
+    }
+    if (message.asksVote !== false) {
+      writer.uint32(24).bool(message.asksVote);
     }
     return writer;
   },
@@ -1664,6 +1693,14 @@ export const Confirm: MessageFns<Confirm> = {
             message.number = longToNumber(reader.uint64());
             continue;
           }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.asksVote = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1678,7 +1715,7 @@ export const Confirm: MessageFns<Confirm> = {
 };
 
 function createBaseConfirmed(): Confirmed {
-  return { ballot: undefined, number: 0 };
+  return { ballot: undefined, number: 0, durableEnd: undefined };
 }
 
 export const Confirmed: MessageFns<Confirmed> = {
@@ -1688,6 +1725,9 @@ export const Confirmed: MessageFns<Confirmed> = {
     }
     if (message.number !== 0) {
       writer.uint32(16).uint64(message.number);
+    }
+    if (message.durableEnd !== undefined) {
+      writer.uint32(24).uint64(message.durableEnd);
     }
     return writer;
   },
@@ -1719,6 +1759,14 @@ export const Confirmed: MessageFns<Confirmed> = {
             }
 
             message.number = longToNumber(reader.uint64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.durableEnd = longToNumber(reader.uint64());
             continue;
           }
         }
