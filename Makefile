@@ -222,7 +222,7 @@ test-page: build-tests ## test the web pages in a browser; needs chromium, or it
 
 # The pinned etcd, and the load generator of the benchmark.
 build/go/.built: $(shell find bench/etcd/. -type f)
-	go build -C bench/etcd -o $(CURDIR)/$(@D)/ . ./load go.etcd.io/etcd/etcdutl/v3
+	go build -C bench/etcd -o $(CURDIR)/$(@D)/ . ./load ./delay go.etcd.io/etcd/etcdutl/v3
 	@touch $@
 
 build/interop/.built: $(shell find test/interop/. -type f ! -name '*.ts' ! -path '*/package-tools/*') | build/go/.built build/interop/.shared

@@ -35,12 +35,15 @@ function hasTimeFor(row: Row): boolean {
 }
 
 /** Returns false if the time ran out. */
-async function runSeries(subjects: readonly Subject[], { hasTls, rows }: Series): Promise<boolean> {
+async function runSeries(
+  subjects: readonly Subject[],
+  { hasTls, roundTripMs, rows }: Series,
+): Promise<boolean> {
   if (!rows.slice(0, 1).every(hasTimeFor)) return false;
   const directory = mkdtempSync(join(workspace.directory, 'data-'));
   const clusters = await Promise.all(
     subjects.map((subject) =>
-      subject.start(join(directory, subject.name), hasTls ? certificates : undefined),
+      subject.start(join(directory, subject.name), hasTls ? certificates : undefined, roundTripMs),
     ),
   );
   const firstPreloaded = rows.find(({ isCold }) => isCold !== true);

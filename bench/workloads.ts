@@ -16,6 +16,8 @@ export interface Row {
 /** Rows that follow each other on the same clusters. */
 export interface Series {
   readonly hasTls: boolean;
+  /** Between the members. Default: that of the loopback interface. */
+  readonly roundTripMs?: number;
   readonly rows: readonly Row[];
 }
 
@@ -101,12 +103,33 @@ const plainRows: readonly Row[] = [
   },
 ];
 
+/** @param count the requests of a slice with 64 clients */
+function distantSeries(roundTripMs: number, count: number): Series {
+  const keys = { slices: 6, prefix: '/distant/', keys: 6 * count, count };
+  const row = (name: string, title: string, load: Load): Row => ({
+    name: `${name}-${roundTripMs}ms`,
+    title: `${title}, round trip of ${roundTripMs} ms`,
+    ...(name !== 'put' && { after: `put-${roundTripMs}ms` }),
+    runsOnce: true,
+    isCold: true,
+    load,
+  });
+  const rows = [
+    row('put', 'Put', { ...keys, workload: 'put' }),
+    row('put-1', 'Put, one client', { ...keys, workload: 'put', clients: 1, count: count / 50 }),
+    row('busy-get', 'Get during puts', { ...keys, workload: 'busy-get' }),
+  ];
+  return { hasTls: false, roundTripMs, rows };
+}
+
 const allSeries: readonly Series[] = [
   {
     hasTls: true,
     rows: [{ name: 'put-tls', title: 'Put on a new cluster, TLS', isCold: true, load: firstPuts }],
   },
   { hasTls: false, rows: plainRows },
+  distantSeries(2, 2400),
+  distantSeries(30, 600),
   {
     hasTls: false,
     rows: [
@@ -144,6 +167,6 @@ export function selectSeries(names: readonly string[], round = 1): Series[] {
     if (selected.has(name) && after !== undefined) selected.add(after);
   }
   return allSeries
-    .map(({ hasTls, rows }) => ({ hasTls, rows: rows.filter(({ name }) => selected.has(name)) }))
+    .map(({ rows, ...series }) => ({ ...series, rows: rows.filter(({ name }) => selected.has(name)) }))
     .filter(({ rows }) => rows.length > 0);
 }

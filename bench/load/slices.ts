@@ -8,6 +8,7 @@ export interface Load {
   readonly workload:
     | 'put'
     | 'get'
+    | 'busy-get'
     | 'update'
     | 'pages'
     | 'watch'

@@ -22,9 +22,10 @@ const tlsFiles = {
 export const etcd = (workspace: Workspace, program: string): System => ({
   name: 'etcd',
   version: /^etcd Version: (\S+)/.exec(run(program, ['--version']))?.[1] ?? 'of an unknown version',
-  start: async (directory, certificates) => {
+  start: async (directory, certificates, roundTripMs) => {
     const ports = await workspace.freePorts(3);
     const peerPorts = await workspace.freePorts(3);
+    const listenPorts = await workspace.portsBehind(peerPorts, roundTripMs);
     const url = (port = 0): string => `${certificates === undefined ? 'http' : 'https'}://127.0.0.1:${port}`;
     const members = peerPorts.map((port, index) => `m${index}=${url(port)}`).join(',');
     const processes = ports.map((port, index) =>
@@ -33,7 +34,7 @@ export const etcd = (workspace: Workspace, program: string): System => ({
         `--data-dir=${join(directory, String(index + 1))}`,
         `--listen-client-urls=${url(port)}`,
         `--advertise-client-urls=${url(port)}`,
-        `--listen-peer-urls=${url(peerPorts[index])}`,
+        `--listen-peer-urls=${url(listenPorts[index])}`,
         `--initial-advertise-peer-urls=${url(peerPorts[index])}`,
         `--initial-cluster=${members}`,
         '--log-level=error',

@@ -30,9 +30,10 @@ export const synod = (
 ): System => ({
   name,
   version: versionOf(checkout),
-  start: async (directory, certificates) => {
+  start: async (directory, certificates, roundTripMs) => {
     const ports = await workspace.freePorts(3);
     const peerPorts = await workspace.freePorts(3);
+    const listenPorts = await workspace.portsBehind(peerPorts, roundTripMs);
     const peers = peerPorts.map((port, index) => `${index + 1}=127.0.0.1:${port}`).join(',');
     const processes = ports.map((port, index) =>
       workspace.serve(process.execPath, [
@@ -41,6 +42,7 @@ export const synod = (
         `--id=${index + 1}`,
         `--peers=${peers}`,
         `--listen=127.0.0.1:${port}`,
+        `--peer-listen=127.0.0.1:${listenPorts[index]}`,
         `--data-dir=${join(directory, String(index + 1))}`,
         '--log-level=error',
         ...tlsFlags(certificates, tlsFiles),

@@ -15,9 +15,9 @@ export interface System {
   readonly version: string;
   /**
    * Starts a cluster with new data directories below `directory`, and resolves when every member serves.
-   * With `certificates`, clients and peers use mutual TLS.
+   * With `certificates`, clients and peers use mutual TLS. `roundTripMs` delays the traffic between members.
    */
-  start(directory: string, certificates?: string): Promise<Cluster>;
+  start(directory: string, certificates?: string, roundTripMs?: number): Promise<Cluster>;
 }
 
 /** Flags whose values are files in the directory of the certificates, or none without that directory. */

@@ -2,6 +2,7 @@ import { spawn, type ChildProcess, type ChildProcessWithoutNullStreams } from 'n
 import { rmSync, mkdtempSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
+import { goProgram } from './programs.js';
 
 /** Below the range from which Linux takes the ports of outgoing connections. */
 const ports = { first: 20_000, count: 10_000 };
@@ -53,6 +54,18 @@ export class Workspace {
     }
     if (found.length < count) throw new Error(`fewer than ${count} free ports on 127.0.0.1`);
     return found;
+  }
+
+  /** Returns the ports at which members must listen, so that their peers reach them at `advertised` with this round trip. */
+  async portsBehind(
+    advertised: readonly number[],
+    roundTripMs: number | undefined,
+  ): Promise<readonly number[]> {
+    if (roundTripMs === undefined) return advertised;
+    const behind = await this.freePorts(advertised.length);
+    const pairs = advertised.flatMap((port, index) => [port, behind[index]]);
+    this.serve(goProgram('delay'), [`${roundTripMs}ms`, ...pairs.map(String)]);
+    return behind;
   }
 
   /** Synchronous, so that it completes in a signal handler too. */

@@ -5,6 +5,8 @@ import (
 	cryptorand "crypto/rand"
 	"fmt"
 	"math/rand/v2"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -44,6 +46,25 @@ func get(c *cluster) func(int) {
 		c.each(job.Count, func(_ int, client *clientv3.Client) {
 			c.expect("keys", len(c.request(client, clientv3.OpGet(key(rand.IntN(job.Keys)))).Get().Kvs), 1)
 		})
+	}
+}
+
+// busyGet is get, while each client also sends one put after the other. Only the gets count as operations.
+func busyGet(c *cluster) func(int) {
+	read := get(c)
+	return func(slice int) {
+		var isOver atomic.Bool
+		var writers sync.WaitGroup
+		for _, client := range c.clients {
+			writers.Go(func() {
+				for !isOver.Load() {
+					c.send(client, clientv3.OpPut(key(rand.IntN(job.Keys)), value()))
+				}
+			})
+		}
+		read(slice)
+		isOver.Store(true)
+		writers.Wait()
 	}
 }
 

@@ -11,7 +11,7 @@ import (
 // A workload prepares a cluster, which is not measured, and returns the function that runs one slice of load.
 var workloads = map[string]func(c *cluster) func(slice int){
 	"put": put, "get": get, "update": update, "pages": pages, "light": light, "idle": idle,
-	"watch": watch, "fan-out": fanOut, "kubernetes": kubernetes, "neighbour": neighbour,
+	"watch": watch, "fan-out": fanOut, "kubernetes": kubernetes, "neighbour": neighbour, "busy-get": busyGet,
 }
 
 // The fields of the job are described in bench/load/slices.ts.
