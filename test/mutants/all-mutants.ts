@@ -16,6 +16,7 @@ import { peerMessageMutants } from './peer-messages.js';
 import { primaryBackupMutants } from './primary-backup.js';
 import { quotaMutants } from './quotas.js';
 import { readMutants } from './reads.js';
+import { reportedVoteMutants } from './reported-votes.js';
 import { requestQueueMutants } from './request-queue.js';
 import { shardMutants } from './shards.js';
 import { stateFileMutants } from './state-file.js';
@@ -30,6 +31,7 @@ export const mutants: readonly Mutant[] = [
   ...readMutants,
   ...omnipaxosMutants,
   ...fastPathMutants,
+  ...reportedVoteMutants,
   ...peerMessageMutants,
   ...primaryBackupMutants,
   ...versionedStoreMutants,

@@ -252,10 +252,8 @@ export const omnipaxosMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'engines/omnipaxos/sequence-paxos.js',
-        find: `if (!cannotPromise && this.#hasOtherBallot(from, ballot))
-            return;
-        this.#step.send(from, { kind: 'confirmed', ballot, number });`,
-        replace: "this.#step.send(from, { kind: 'confirmed', ballot, number });",
+        find: '!cannotPromise && this.#hasOtherBallot(from, ballot)',
+        replace: 'false',
       },
     ],
   },
@@ -293,14 +291,13 @@ export const omnipaxosMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'engines/omnipaxos/read-barrier.js',
-        find: "if (round?.kind === 'asking' && round.number === number)\n            this.#finish(round, end);",
-        replace:
-          "if (round?.kind === 'asking' && round.number === number)\n            this.#finish(round, 0);",
+        find: "('asking', number)) this.#finishOldest(round, end);",
+        replace: "('asking', number)) this.#finishOldest(round, 0);",
       },
       // Otherwise the decided index arrives just before the answer.
       {
         file: 'engines/omnipaxos/read-barrier.js',
-        find: 'peer.sendDecided([follower]);',
+        find: 'peer.letDecide(follower, end);',
         replace: '',
       },
     ],
@@ -314,8 +311,8 @@ export const omnipaxosMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'engines/omnipaxos/read-barrier.js',
-        find: "if (round?.kind === 'asking' && round.number === number)",
-        replace: "if (round?.kind === 'asking')",
+        find: "this.#roundsThrough('asking', number)",
+        replace: "this.#roundsThrough('asking', this.#lastNumber)",
       },
     ],
   },

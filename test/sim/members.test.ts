@@ -262,6 +262,7 @@ for (const engine of variantsOfRun<EngineName>(['paxos', 'omnipaxos'])) {
         cluster.boot(id);
         await cluster.until(() => cluster.cluster.isUp);
       }
+      await cluster.until(() => cluster.isRegistered);
       await settled(cluster, 1, await change(cluster, 1, [], [3]));
     });
   });

@@ -173,7 +173,7 @@ export class ReadBarrier {
       confirmed: [],
     });
     if (this.#requests.size > 0) this.#requests.clear();
-    trace?.('barrier-asked', {});
+    trace?.('barrier-asked', { number: this.#lastNumber });
     this.#send();
     this.#confirmed(registry.me, this.#lastNumber);
   }
@@ -266,7 +266,7 @@ export class ReadBarrier {
     this.#beginSoon();
   }
 
-  async #release({ reads, epoch }: Round, end: Slot): Promise<void> {
+  async #release({ number, reads, epoch }: Round, end: Slot): Promise<void> {
     const { peer, whenApplied, trace } = this.#options;
     await whenApplied(end - 1);
     if (this.#closed || reads.size === 0) return;
@@ -276,7 +276,7 @@ export class ReadBarrier {
       this.#beginSoon();
       return;
     }
-    trace?.('barrier-passed', { reach: end - 1, readers: reads.size });
+    trace?.('barrier-passed', { number, reach: end - 1, readers: reads.size });
     this.#reads.pass(reads);
   }
 }

@@ -36,7 +36,7 @@ import { VotingPeriod, type VotingPeriodOptions } from './voting-period.js';
 const history = { historyLimits: { historyBytes: 8000, chunkBytes: 500 }, usedHistoryLimitBytes: 12_000 };
 
 /** Short enough for several changes within a run. */
-const changeDistanceSlots = 20;
+const shortDistanceSlots = 20;
 
 const helloIntervalMs = 500;
 const roundTimeoutMs = 1000;
@@ -182,7 +182,12 @@ export class VotingCluster implements SimulatedCluster, Operator {
     const directories = this.#hosts.map(({ machine }, index) =>
       this.#directoryOptions({ id: replicaId(index + 1), machine, joined: undefined }, this.#nextClusterId),
     );
-    const stateOptions = { ...this.#options, ...history, changeDistanceSlots, members: this.#members };
+    const stateOptions = {
+      ...this.#options,
+      ...history,
+      changeDistanceSlots: this.#options.changeDistanceSlots ?? shortDistanceSlots,
+      members: this.#members,
+    };
     void restoreBackup(this.#simulation, backup, stateOptions, directories).then((restored) =>
       this.#replaceCluster(restored),
     );
@@ -314,7 +319,7 @@ export class VotingCluster implements SimulatedCluster, Operator {
       clusterId,
       engine: this.engine,
       members: this.#members,
-      changeDistanceSlots,
+      changeDistanceSlots: this.#options.changeDistanceSlots ?? shortDistanceSlots,
       replicaAt: (name) => this.#hosts.find(({ machine }) => machine.host === name)?.id,
       impostor: this.#options.impostor,
     });
@@ -343,7 +348,7 @@ export class VotingCluster implements SimulatedCluster, Operator {
       chunkLimitFragments: this.software.chunkLimitFragments,
       ...history,
       usedHistoryLimitBytes: this.#options.usedHistoryLimitBytes ?? history.usedHistoryLimitBytes,
-      changeDistanceSlots,
+      changeDistanceSlots: this.#options.changeDistanceSlots ?? shortDistanceSlots,
       directory,
       rebuild: false,
       stateMemoryBytes: this.#options.stateMemoryBytes,

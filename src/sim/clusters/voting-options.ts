@@ -44,5 +44,7 @@ export interface VotingClusterOptions extends Pick<
   /** The cluster begins with software that applies no later state version; see `upgrade`. Default: the latest software. */
   readonly earlierStateVersion?: number;
   readonly onApplied?: ApplyObserver;
+  /** See R17. Default: far less than in production, which also limits the slots in flight. */
+  readonly changeDistanceSlots?: number;
   readonly group?: GroupOptions;
 }

@@ -9,6 +9,7 @@ import { compareBallots, formatBallot, type Ballot } from '../../replicated-log/
 import type { Header } from '../../replicated-log/header.js';
 import type { ReplicaId, Slot } from '../../replicated-log/ids.js';
 import { sameBytes } from '../../runtime/bytes.js';
+import { DecisionMonitor } from './decisions.js';
 import { IncarnationMonitor, type MonitorOptions, type VotingMonitor } from './monitor.js';
 
 /** Highest promise and log position that a replica has sent. */
@@ -42,6 +43,7 @@ const higherOf = (one: SentState, other: SentState): SentState => {
 export class OmnipaxosMonitor implements VotingMonitor {
   readonly #options: MonitorOptions;
   readonly #incarnations: IncarnationMonitor;
+  readonly #decisions: DecisionMonitor;
   readonly #sentStates = new Map<ReplicaId, SentState>();
   /** By sender and receiver. */
   readonly #sentStatesByPair = new Map<string, SentState>();
@@ -61,6 +63,7 @@ export class OmnipaxosMonitor implements VotingMonitor {
   constructor(options: MonitorOptions) {
     this.#options = options;
     this.#incarnations = new IncarnationMonitor(options);
+    this.#decisions = new DecisionMonitor(options);
   }
 
   /**
@@ -71,11 +74,14 @@ export class OmnipaxosMonitor implements VotingMonitor {
     switch (message.kind) {
       case 'prepare':
         this.#onPrepare(process, message.ballot);
+        this.#decisions.onPrepare(message.decidedEnd);
         this.#initialDecidedEnd(message.ballot, message.decidedEnd);
         return;
       case 'promise':
         this.#incarnations.onVote(from, incarnation);
         this.#onPromise(from, to, message);
+        // A crash can come between the sync of a vote and its Accepted.
+        if (message.accepted) this.#decisions.onDurableVote(from, message.accepted, message.acceptedEnd);
         return;
       case 'accepted':
         this.#incarnations.onVote(from, incarnation);
@@ -84,6 +90,12 @@ export class OmnipaxosMonitor implements VotingMonitor {
       case 'accept-sync':
       case 'accept-decide':
         this.#onLeaderEntries(from, message);
+        if ('votedEnd' in message)
+          this.#recordSent(from, from, {
+            promised: message.ballot,
+            accepted: message.ballot,
+            acceptedEnd: message.votedEnd,
+          });
         return;
       default:
     }
@@ -105,8 +117,10 @@ export class OmnipaxosMonitor implements VotingMonitor {
     return;
   }
 
-  /** An installed snapshot covers only decided slots. Everything else is visible in messages. */
-  onEvent(me: ReplicaId, event: string, { through }: Readonly<Record<string, unknown>>): void {
+  /** An installed snapshot covers only decided slots. */
+  onEvent(me: ReplicaId, event: string, details: Readonly<Record<string, unknown>>): void {
+    const { through } = details;
+    this.#decisions.onEvent(me, event, details);
     if (event === 'installed' && typeof through === 'number') {
       this.#installedEnd.set(me, Math.max(this.#installedEnd.get(me) ?? 0, through + 1));
     }

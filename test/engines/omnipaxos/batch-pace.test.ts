@@ -11,7 +11,7 @@ describe('BatchPace', () => {
   };
 
   it('follows the time in queues, and not the distance', () => {
-    expect([80, 90, 500, 80].map((ms) => gatherMsAfter(ms))).to.deep.equal([2, 10, 32, 2]);
+    expect([60, 70, 500, 60].map((ms) => gatherMsAfter(ms))).to.deep.equal([2, 10, 32, 2]);
   });
 
   it('hardly reacts to a single stall', () => {
@@ -21,6 +21,10 @@ describe('BatchPace', () => {
   it('measures the distance of a new leader again', () => {
     gatherMsAfter(1);
     pace.reset();
-    expect(gatherMsAfter(80)).to.equal(2);
+    expect(gatherMsAfter(60)).to.equal(2);
+  });
+
+  it('spreads the batches in flight over a long round trip', () => {
+    expect(gatherMsAfter(320)).to.equal(10);
   });
 });

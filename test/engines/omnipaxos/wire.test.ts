@@ -41,6 +41,12 @@ const of = <Which extends Kind>(
 ): fc.Arbitrary<Message> =>
   fc.record({ kind: fc.constant(kind), ...fields }) as unknown as fc.Arbitrary<Message>;
 
+const sometimesWith = (field: string, value: fc.Arbitrary<unknown>, plain: fc.Arbitrary<Message>) =>
+  fc.oneof(
+    plain,
+    fc.tuple(plain, value).map(([message, drawn]): Message => ({ ...message, [field]: drawn })),
+  );
+
 const state = { ballot, sync: count, accepted: anyBallot, acceptedEnd: count, decidedEnd: count };
 const page = { page: count, first: count, values, last: fc.boolean() };
 
@@ -65,20 +71,28 @@ const messages: Readonly<Record<Kind, fc.Arbitrary<Message>>> = {
     acceptsSubmissions: fc.boolean(),
   }),
   'page-received': of('page-received', { ballot, sync: count, page: count }),
-  'accept-decide': of('accept-decide', {
-    ballot,
-    sync: count,
-    counter: count,
-    first: count,
-    values,
-    decidedEnd: count,
-  }),
+  'accept-decide': sometimesWith(
+    'votedEnd',
+    count,
+    of('accept-decide', {
+      ballot,
+      sync: count,
+      counter: count,
+      first: count,
+      values,
+      decidedEnd: count,
+    }),
+  ),
   accepted: of('accepted', { ballot, acceptedEnd: count }),
   'not-accepted': of('not-accepted', { promised: ballot }),
   'prepare-request': of('prepare-request', { promised: anyBallot }),
   compacted: of('compacted', { ballot, floor: count }),
-  confirm: of('confirm', { ballot, number: count }),
-  confirmed: of('confirmed', { ballot, number: count }),
+  confirm: sometimesWith('asksVote', fc.constant(true), of('confirm', { ballot, number: count })),
+  confirmed: sometimesWith(
+    'durableEnd',
+    fc.oneof(fc.constant(0), count),
+    of('confirmed', { ballot, number: count }),
+  ),
   submit: batchNumber.map((number) => ({ kind: 'submit', number, value: submittedBatch({ number }) })),
   submitted: of('submitted', { ballot, number: batchNumber }),
   'read-index-request': of('read-index-request', { number: batchNumber, promised: anyBallot }),

@@ -1,0 +1,65 @@
+import { formatBallot, type Ballot } from '../../replicated-log/ballot.js';
+import type { ReplicaId, Slot } from '../../replicated-log/ids.js';
+import type { MonitorOptions } from './monitor.js';
+
+const isBallot = (value: unknown): value is Ballot =>
+  value instanceof Object && 'round' in value && 'replica' in value;
+
+/**
+ * Checks the decisions and reads of OmniPaxos replicas when they happen, because a follower announces neither (R28). A client would notice
+ * an early decision or a short read index only after further faults.
+ */
+export class DecisionMonitor {
+  /** The durable votes of each replica, by ballot. */
+  readonly #votes = new Map<string, Map<ReplicaId, Slot>>();
+  /** Undefined before the first Prepare, which shows where the log of a restored cluster begins. */
+  #firstSlot: Slot | undefined;
+  #chosenEnd: Slot = 0;
+  #decidedEnd: Slot = 0;
+  /** What had been decided when a round of reads began, by replica and round. */
+  readonly #rounds = new Map<string, Slot>();
+
+  constructor(private readonly options: MonitorOptions) {}
+
+  onPrepare(decidedEnd: Slot): void {
+    this.#firstSlot ??= decidedEnd;
+  }
+
+  onDurableVote(me: ReplicaId, ballot: Ballot, acceptedEnd: Slot): void {
+    const votes = this.#votes.get(formatBallot(ballot)) ?? new Map<ReplicaId, Slot>();
+    this.#votes.set(formatBallot(ballot), votes.set(me, Math.max(votes.get(me) ?? 0, acceptedEnd)));
+    for (const end of votes.values()) {
+      if (end <= this.#chosenEnd) continue;
+      const voters = [...votes].flatMap(([id, other]) => (other >= end ? [id] : []));
+      if (this.options.voters.decidesUnder(ballot, new Set(voters))) this.#chosenEnd = end;
+    }
+  }
+
+  onEvent(me: ReplicaId, event: string, details: Readonly<Record<string, unknown>>): void {
+    const { ballot, acceptedEnd, through, number, reach } = details;
+    if (event === 'own-vote-counted' || event === 'accepted-sent') {
+      if (isBallot(ballot)) this.onDurableVote(me, ballot, Number(acceptedEnd));
+    } else if (event === 'decided') this.#onDecided(me, Number(through) + 1);
+    else if (event === 'barrier-asked') this.#rounds.set(`${me} ${Number(number)}`, this.#decidedEnd);
+    else if (event === 'barrier-passed') this.#onRead(me, `${me} ${Number(number)}`, Number(reach) + 1);
+  }
+
+  #onDecided(me: ReplicaId, end: Slot): void {
+    this.#decidedEnd = Math.max(this.#decidedEnd, end);
+    if (end <= Math.max(this.#chosenEnd, this.#firstSlot ?? Infinity)) return;
+    this.options.reportViolation(
+      'a majority decides',
+      `replica ${me} decided slot ${end - 1}, but no majority has persisted slot ${this.#chosenEnd} under one ballot`,
+    );
+  }
+
+  #onRead(me: ReplicaId, round: string, end: Slot): void {
+    const decidedEnd = this.#rounds.get(round) ?? 0;
+    this.#rounds.delete(round);
+    if (end >= decidedEnd) return;
+    this.options.reportViolation(
+      'a read covers all earlier decisions',
+      `a read at replica ${me} waited for the slots below ${end}, but slot ${decidedEnd - 1} was decided before it began`,
+    );
+  }
+}
