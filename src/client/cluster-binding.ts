@@ -15,6 +15,7 @@ const forCluster = (clusterId: string, options: CallOptions): CallOptions => ({
   clusterId,
   timeoutMs: options.timeoutMs,
   longestTimeoutMs: options.longestTimeoutMs,
+  transferLimitMs: options.transferLimitMs,
   signal: options.signal,
   onLeader: options.onLeader,
   onHeld: options.onHeld,

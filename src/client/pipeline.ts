@@ -2,6 +2,7 @@ import type { Operation, Result, Session } from '../state/operation.js';
 import type { OperationFrame, ResultFrame } from '../state/pipeline-frame.js';
 import type { CallOptions, Duplex, OpenDuplex } from '../rpc/call.js';
 import { CallError, type CallCode } from '../rpc/call-error.js';
+import { linkCheckMs } from '../rpc/slow-link.js';
 import type { CancelSignal } from '../runtime/cancellation.js';
 import type { Clock, Timer } from '../runtime/clock.js';
 import { framesOf, groupBySession } from './frames.js';
@@ -93,6 +94,7 @@ class PendingOperation {
   timeoutMs = 0;
   /** The limit for extensions of the deadline. */
   #latestMs: number;
+  readonly startMs: number;
   isAbandoned = false;
   /** The listener on its own signal; undefined if the stream listens for it. */
   cancel: (() => void) | undefined;
@@ -106,7 +108,8 @@ class PendingOperation {
     readonly reject: (error: CallError) => void,
   ) {
     const { timeoutMs, longestTimeoutMs = timeoutMs } = options;
-    this.#latestMs = deadlineMs - timeoutMs + longestTimeoutMs;
+    this.startMs = deadlineMs - timeoutMs;
+    this.#latestMs = this.startMs + longestTimeoutMs;
   }
 
   /** The timeout counts from here, because the turn in which thousands of operations begin can outlast it. */
@@ -121,6 +124,12 @@ class PendingOperation {
     if (this.deadlineMs > nowMs) return;
     this.deadlineMs = Math.min(this.#latestMs, nowMs + Math.min(stalledMs, this.options.timeoutMs));
     if (this.timeoutMs > 0) this.#latestMs = this.deadlineMs;
+  }
+
+  /** The timeout counts from the last time at which a slow link held the stream back. */
+  onLinkDelay(seenMs: number): void {
+    const { timeoutMs, transferLimitMs = 0 } = this.options;
+    this.deadlineMs = Math.max(this.deadlineMs, Math.min(seenMs + timeoutMs, this.startMs + transferLimitMs));
   }
 
   settle(outcome: Result | Error): void {
@@ -249,8 +258,18 @@ class OperationStream {
   #watch(deadlineMs: number): void {
     if (this.#deadline !== undefined && this.#deadline.atMs <= deadlineMs) return;
     this.#deadline?.timer.cancel();
-    const timer = this.#clock.timer(deadlineMs - this.#clock.now(), () => this.#checkDeadlines(deadlineMs));
-    this.#deadline = { atMs: deadlineMs, timer };
+    const nowMs = this.#clock.now();
+    const atMs = this.#stream.linkDelay ? Math.min(deadlineMs, nowMs + linkCheckMs) : deadlineMs;
+    this.#deadline = { atMs, timer: this.#clock.timer(atMs - nowMs, () => this.#checkDeadlines(atMs)) };
+  }
+
+  #checkLink(nowMs: number): void {
+    const { linkDelay } = this.#stream;
+    const isLate = (operation?: PendingOperation): boolean =>
+      nowMs - (operation?.startMs ?? nowMs) > linkCheckMs / 2;
+    if (linkDelay === undefined || !this.#operations.some(isLate)) return;
+    const seenMs = nowMs - linkDelay.lastSeenMsAgo();
+    if (seenMs > -Infinity) for (const operation of this.#operations) operation?.onLinkDelay(seenMs);
   }
 
   #checkDeadlines(dueMs: number): void {
@@ -258,6 +277,7 @@ class OperationStream {
     const nowMs = this.#clock.now();
     const lateMs = nowMs - dueMs;
     if (lateMs > stallMs) for (const operation of this.#operations) operation?.onStall(nowMs, lateMs);
+    this.#checkLink(nowMs);
     let nextMs = Infinity;
     this.#abandonIf(({ deadlineMs }) => {
       if (deadlineMs > nowMs) nextMs = Math.min(nextMs, deadlineMs);

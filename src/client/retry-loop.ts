@@ -78,6 +78,7 @@ class Call<Reply> implements CallOptions {
   sentMs = 0;
   timeoutMs = 0;
   longestTimeoutMs = 0;
+  transferLimitMs = 0;
   isFailover = false;
   mayHaveExecuted = false;
   leader: string | undefined;
@@ -147,6 +148,7 @@ export class RetryLoop {
     const leftMs = call.deadlineMs - call.sentMs;
     call.timeoutMs = Math.max(1, Math.min(this.#attemptTimeout.ms, leftMs));
     call.longestTimeoutMs = Math.max(1, Math.min(this.#attemptTimeout.longestMs, leftMs));
+    call.transferLimitMs = leftMs;
     call.mayHaveExecuted = call.executed === 'unknown';
     return call.attempt(connection, call);
   }

@@ -135,6 +135,8 @@ export class WatchStream {
 
   readonly #onTick = (): void => {
     this.#timer = this.#clock.timer(tickMs, this.#onTick);
+    if (this.#unconfirmed.length > 0 && (this.#stream.linkDelay?.lastSeenMsAgo() ?? Infinity) < tickMs)
+      return;
     this.#silentTicks += 1;
     if (this.#unconfirmed.length > 0) this.#unconfirmedTicks += 1;
     if (this.isBlocked) this.#dismissWaiting();

@@ -38,6 +38,8 @@ export interface FlowControl {
   pause(): void;
   /** Continues in a later turn. */
   resume(): void;
+  /** Lets the client send this much in a round trip. A pause would have to hold as much. */
+  enlargeWindow?(bytes: number): void;
 }
 
 export interface TimeLimit {

@@ -21,6 +21,7 @@ import { Liveness, type LivenessLimits } from './liveness.js';
 import { Overhead } from './overhead.js';
 import { ProbePace } from './probe-pace.js';
 import type { ReadTurn } from './read-turn.js';
+import { ReceiveWindow } from './receive-window.js';
 import { RequestDecoder, type Route } from './request-decoder.js';
 import { SendQueue, type Backlog } from './send-queue.js';
 import { encodeSettings, readSettings } from './settings.js';
@@ -81,7 +82,7 @@ export class Connection implements StreamHost {
   private readonly requests: RequestDecoder;
   private areSettingsSent = false;
   private areSettingsReceived = false;
-  private receiveWindow = connectionWindow;
+  private readonly receiveWindow: ReceiveWindow;
   private lastStreamId = 0;
   /** The last stream that is served, once the client was informed of it. */
   private lastServedId = maxStreamId;
@@ -107,6 +108,7 @@ export class Connection implements StreamHost {
       (streamId, endsStream, block, start, end) => this.receiveBlock(streamId, endsStream, block, start, end),
     );
     this.writer = new FrameWriter(socket, () => this.sendQueue.run());
+    this.receiveWindow = new ReceiveWindow(this.writer, connectionWindow);
     this.probes = new ProbePace(this.writer);
     this.sendQueue = new SendQueue(this.writer, backlog);
     socket.on('data', this.onData).on('error', this.onError).on('end', this.onEnd).on('close', this.onEnd);
@@ -166,6 +168,7 @@ export class Connection implements StreamHost {
     const startMs = performance.now();
     try {
       this.reader.push(chunk);
+      this.receiveWindow.onChunk(chunk.length, startMs);
       this.probes.check();
       if (this.writer.isCongested || this.sendQueue.unsentBytes > 0) this.checkUnsentBytes();
     } catch (error) {
@@ -230,11 +233,7 @@ export class Connection implements StreamHost {
 
   private receiveData(flags: number, streamId: number, payload: Buffer, start: number, end: number): void {
     const length = end - start;
-    this.receiveWindow -= length;
-    if (this.receiveWindow < connectionWindow / 2) {
-      this.writer.windowUpdate(0, connectionWindow - this.receiveWindow);
-      this.receiveWindow = connectionWindow;
-    }
+    this.receiveWindow.countData(length);
     const stream = this.streams.get(streamId);
     if (stream === undefined || stream.isRemoteEnded) {
       this.checkIsOpened(streamId);

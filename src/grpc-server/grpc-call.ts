@@ -52,6 +52,7 @@ export interface CallOptions {
   readonly receiveLimitBytes: number;
   /** Called with what a handler throws. */
   readonly onHandlerError: (error: unknown, path: string) => void;
+  readonly onSlowRequest?: ((path: string) => void) | undefined;
 }
 
 const responseFields = [
@@ -75,6 +76,7 @@ function okTrailersWith(metadata: readonly MetadataEntry[] | undefined): Buffer 
 
 /** A part of a message that counts as overhead, unless the message is complete. */
 const smallPartBytes = 256;
+const slowRequestMs = 50;
 
 /** One call of gRPC, on a stream of HTTP/2. */
 export class GrpcCall extends MessageStream implements ServerCall, FlowControl {
@@ -86,6 +88,7 @@ export class GrpcCall extends MessageStream implements ServerCall, FlowControl {
   /** The message of a `single` method, until the client ends the request. */
   private message: Buffer | undefined;
   private heldBytes = 0;
+  private firstPartMs: number | undefined;
   private isPaused = false;
   /** What has arrived since a pause and is not delivered yet. */
   private held: HeldData | undefined;
@@ -294,6 +297,9 @@ export class GrpcCall extends MessageStream implements ServerCall, FlowControl {
         'too much incomplete request data on this connection',
       );
     this.options.heldRequests.set(this, bytes);
+    if (bytes < narrowWindowBytes / 2 || this.receiver !== undefined) return;
+    const nowMs = performance.now();
+    if (nowMs - (this.firstPartMs ??= nowMs) >= slowRequestMs) this.options.onSlowRequest?.(this.path);
   }
 
   receiveEnd(): void {

@@ -32,6 +32,8 @@ export interface GrpcServerOptions extends Partial<ConnectionLimits> {
   readonly onConnectionError?: (error: Error) => void;
   /** Called with what a handler throws. Its call ends with the status UNKNOWN. */
   readonly onHandlerError?: (error: unknown, path: string) => void;
+  /** Called for each part of a long unary request that is arriving slowly. */
+  readonly onSlowRequest?: (path: string) => void;
 }
 
 /** What a connection can be restricted to. `http` stands for all requests that are not gRPC. */
@@ -85,6 +87,7 @@ export class GrpcServer {
       deadlines: new Deadlines(),
       heldRequests: new HeldRequests(options.maxTotalRequestBytes ?? 256 * mebibyte),
       receiveLimitBytes: options.receiveLimitBytes,
+      onSlowRequest: options.onSlowRequest,
       onHandlerError: (error, path) => options.onHandlerError?.(error, path),
     };
     const { headerTimeoutMs, pingAfterMs, pingTimeoutMs } = this.limits;

@@ -50,6 +50,7 @@ export abstract class Stream implements QueuedStream {
   sendWindow: number;
   /** Ignores a narrow initial window, because data can be on its way when that is announced. */
   private receiveWindow: number;
+  private fullWindow: number;
   /** What `widen` has added. The client keeps it when the initial window is restored. */
   private addedWindow = 0;
   /** Bytes that the request still has by its `content-length`, if it has one. */
@@ -62,7 +63,7 @@ export abstract class Stream implements QueuedStream {
     protected readonly host: StreamHost,
   ) {
     this.sendWindow = host.sendQueue.streamWindow;
-    this.receiveWindow = host.streamWindow;
+    this.receiveWindow = this.fullWindow = host.streamWindow;
   }
 
   /** Called once, after the headers of the request. */
@@ -104,11 +105,16 @@ export abstract class Stream implements QueuedStream {
     writer.windowUpdate(this.id, this.addedWindow);
   }
 
+  /** Lets the client send this much in a round trip. */
+  enlargeWindow(bytes: number): void {
+    this.fullWindow = Math.max(this.fullWindow, bytes);
+  }
+
   protected extendReceiveWindow(): void {
-    const { streamWindow, writer } = this.host;
-    if (this.receiveWindow >= streamWindow / 2 || this.isReceivingLater() || this.isRemoteEnded) return;
-    writer.windowUpdate(this.id, streamWindow - this.receiveWindow);
-    this.receiveWindow = streamWindow;
+    const usedBytes = this.fullWindow - this.receiveWindow;
+    if (usedBytes <= this.host.streamWindow / 2 || this.isReceivingLater() || this.isRemoteEnded) return;
+    this.host.writer.windowUpdate(this.id, usedBytes);
+    this.receiveWindow = this.fullWindow;
   }
 
   /** Whether data of this length can be written at once. */

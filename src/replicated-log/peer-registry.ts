@@ -335,6 +335,12 @@ export class PeerRegistry {
     record.behindSlots = Math.max(0, (this.decidedThrough ?? -1) - (header.decidedThrough ?? -1));
   }
 
+  /** Records that a peer is alive, although its next message is still on its way. */
+  markContact(peer: ReplicaId): void {
+    const record = this.#records.get(peer);
+    if (record !== undefined) record.lastContactMs = this.#clock.now();
+  }
+
   /** The known position of the sender's log, if the header names its start correctly. Changes nothing. */
   logPositionOf(header: Header): LogPosition {
     const { log, claimedLog } = this.#records.get(header.from) ?? this.#newRecord();

@@ -20,6 +20,19 @@ export interface CallOptions {
   readonly mayHaveExecuted?: boolean | undefined;
   /** The limit to which `timeoutMs` may be extended: after a stall of this process, or for a write that cannot be sent again. */
   readonly longestTimeoutMs?: number | undefined;
+  /** The limit to which `timeoutMs` is extended while a slow link delays the call. Default: it is not extended. */
+  readonly transferLimitMs?: number | undefined;
+}
+
+/** The counters of a connection. */
+export interface Traffic {
+  readonly bytesRead: number;
+  readonly bytesWritten: number;
+}
+
+export interface LinkDelay {
+  /** How long ago calls were last seen waiting behind data that was moving. Callers that wait ask regularly. */
+  lastSeenMsAgo(): number;
 }
 
 /** A unary remote method. Rejects with `CallError`. */
@@ -28,7 +41,11 @@ export type Call<Request, Reply> = (request: Request, options: CallOptions) => P
 /** A remote method with a streamed reply. Throws `CallError`; ends when `signal` aborts. */
 export type StreamCall<Request, Reply> = (
   request: Request,
-  options: { readonly signal: CancelSignal },
+  options: {
+    readonly signal: CancelSignal;
+    /** Called regularly while a slow link delays the replies. */
+    readonly onDelay?: () => void;
+  },
 ) => AsyncIterable<Reply>;
 
 /** One end of a bidirectional stream. Messages arrive in order; after a lost message the stream ends. */
@@ -36,6 +53,9 @@ export interface Duplex<Message> {
   send(message: Message): void;
   /** Bytes that wait for the transport. */
   readonly pendingBytes: number;
+  /** Of its connection, if the transport knows them. */
+  readonly traffic?: Traffic | undefined;
+  readonly linkDelay?: LinkDelay | undefined;
   /** Ends the stream. No message is received afterwards. */
   end(error?: Error): void;
 }
@@ -53,6 +73,7 @@ export interface ByteStream {
   /** Calls `onSent` when the transport has accepted the message. */
   write(message: Buffer, onSent: () => void): void;
   cancel(): void;
+  readonly traffic?: Traffic | undefined;
 }
 
 /** Either can still be called after `cancel`. */

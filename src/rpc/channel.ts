@@ -9,6 +9,7 @@ import {
   type ServiceError,
   type StatusObject,
 } from '@grpc/grpc-js';
+import { realClock } from '../nodejs/clock.js';
 import type { ConnectionTls } from '../tls/connect.js';
 import type { Address } from './address.js';
 import type { Call, OpenDuplex, StreamCall } from './call.js';
@@ -16,7 +17,10 @@ import { CallError, toCallError } from './call-error.js';
 import type { CancelSignal } from '../runtime/cancellation.js';
 import { connectionLimits, CredentialsWithinLimits, type OnSocket } from './connect.js';
 import type { DirectChannel } from './direct/channel.js';
-import { channelTarget } from './host-resolver.js';
+import { connectionOf } from './grpc-session.js';
+import { channelTarget, lookupOption } from './host-resolver.js';
+import { waitingForLink } from './slow-calls.js';
+import { linkCheckMs, SlowLink } from './slow-link.js';
 import { clusterMetadata, fromServiceError, heldPrefixOf, leaderOf, membersOf } from './status.js';
 import { directKey, requestIdKey, sessionKey } from './metadata.js';
 
@@ -44,6 +48,8 @@ const channelOptions: ChannelOptions = {
   'grpc.initial_reconnect_backoff_ms': 50,
   'grpc.max_reconnect_backoff_ms': 100,
   'grpc.keepalive_time_ms': connectionLimits.pingMs,
+  // A ping waits behind all data on a slow link.
+  'grpc.keepalive_timeout_ms': 120_000,
   // With the default of 64 KiB, a follower receives less in a round trip than a busy leader appends.
   'grpc-node.flow_control_window': 4 * 1024 * 1024,
   'grpc.max_receive_message_length': responseLimitBytes,
@@ -59,6 +65,7 @@ export class ClosableClient extends Client {
   route: CredentialsWithinLimits | undefined;
   /** Set by `byte-stream.ts`, whose code clerks do not load. */
   direct: DirectChannel | undefined;
+  link: SlowLink | undefined;
 
   override close(): void {
     this.route = undefined;
@@ -68,36 +75,57 @@ export class ClosableClient extends Client {
   }
 }
 
+const linkOf = (channel: Client): SlowLink | undefined =>
+  channel instanceof ClosableClient ? channel.link : undefined;
+
+/** etcd closes the connection of a client that pings more often than every 5 s. */
+const rarePings: ChannelOptions = { 'grpc.keepalive_time_ms': 15_000, 'grpc.keepalive_timeout_ms': 20_000 };
+
+function channelWith(
+  credentials: CredentialsWithinLimits,
+  interceptors: readonly Interceptor[],
+): ClosableClient {
+  const { address, dialer, detectsSilence } = credentials;
+  const channel = new ClosableClient(channelTarget(address), credentials, {
+    ...channelOptions,
+    ...(!detectsSilence && rarePings),
+    [lookupOption]: dialer.lookup,
+    interceptors: [...interceptors],
+  });
+  channel.link = new SlowLink(() => connectionOf(channel, detectsSilence), realClock);
+  if (detectsSilence && interceptors.length === 0) channel.route = credentials;
+  return channel;
+}
+
 /** Opens a channel, which connects on the first call. Without `tls`, it is not encrypted. */
-export function openChannel(
+export const openChannel = (
   address: Address,
   interceptors: readonly Interceptor[] = [],
   tls?: ConnectionTls,
   onSocket?: OnSocket,
-): Client {
-  const credentials = new CredentialsWithinLimits(address, tls, onSocket);
-  const channel = new ClosableClient(channelTarget(address), credentials, {
-    ...channelOptions,
-    interceptors: [...interceptors],
-  });
-  if (interceptors.length === 0) channel.route = credentials;
-  return channel;
-}
+): Client => channelWith(new CredentialsWithinLimits(address, tls, onSocket), interceptors);
 
-/** etcd closes the connection of a client that pings more often than every 5 s. */
-const etcdPingMs = 15_000;
-
-/** As `openChannel`, but with rare pings: for a member of etcd, or a caller that detects silence itself. */
-export const openQuietChannel = (
+/** As `openChannel`, for a caller that makes only one attempt on it, which must also reach a distant peer. */
+export function openSingleUseChannel(
   address: Address,
   interceptors: readonly Interceptor[] = [],
   tls?: ConnectionTls,
-): Client =>
-  new ClosableClient(channelTarget(address), new CredentialsWithinLimits(address, tls, undefined, false), {
-    ...channelOptions,
-    'grpc.keepalive_time_ms': etcdPingMs,
-    interceptors: [...interceptors],
-  });
+): Client {
+  const credentials = new CredentialsWithinLimits(address, tls);
+  credentials.connectMs = connectionLimits.farConnectMs;
+  return channelWith(credentials, interceptors);
+}
+
+/** As `openChannel`, but with rare pings: for a member of etcd, or a caller that detects silence itself. */
+export function openQuietChannel(
+  address: Address,
+  interceptors: readonly Interceptor[] = [],
+  tls?: ConnectionTls,
+): Client {
+  const credentials = new CredentialsWithinLimits(address, tls, undefined, false);
+  credentials.connectMs = connectionLimits.farConnectMs;
+  return channelWith(credentials, interceptors);
+}
 
 function routingMetadata(clusterId: string | undefined, isDirect: boolean): Metadata {
   const metadata = clusterMetadata(clusterId);
@@ -120,7 +148,10 @@ export function unaryCall<Request, Reply>(
   /** Shared by consecutive calls for one cluster. */
   let metadata = routingMetadata(undefined, isDirect);
   let metadataFor: string | undefined;
-  return (request, { timeoutMs, signal, clusterId, requestId, session, onLeader, onHeld }) =>
+  const attempt: Call<Request, Reply> = (
+    request,
+    { timeoutMs, signal, clusterId, requestId, session, onLeader, onHeld },
+  ) =>
     new Promise((resolve, reject) => {
       if (signal?.aborted) {
         reject(
@@ -155,6 +186,8 @@ export function unaryCall<Request, Reply>(
         if (heldPrefix !== undefined) onHeld?.(heldPrefix);
       });
     });
+  const link = linkOf(channel);
+  return link === undefined ? attempt : waitingForLink(attempt, link);
 }
 
 function withEntry(metadata: Metadata, key: string, value: string | undefined): Metadata {
@@ -168,14 +201,24 @@ const isServiceError = (error: unknown): error is ServiceError =>
   error instanceof Error && 'code' in error && 'details' in error;
 
 /** Leaving the iteration early cancels the call. */
-export const streamCall =
-  <Request, Reply>(channel: Client, method: MethodDefinition<Request, Reply>): StreamCall<Request, Reply> =>
-  (request, { signal }) => {
+export const streamCall = <Request, Reply>(
+  channel: Client,
+  method: MethodDefinition<Request, Reply>,
+): StreamCall<Request, Reply> =>
+  async function* (request, { signal, onDelay }) {
     const { path, requestSerialize, responseDeserialize } = method;
-    return repliesOf(
-      () => channel.makeServerStreamRequest(path, requestSerialize, responseDeserialize, request),
-      signal,
-    );
+    const checkLink = (): void => {
+      if ((linkOf(channel)?.lastSeenMsAgo() ?? Infinity) <= linkCheckMs) onDelay?.();
+    };
+    const checks = onDelay && setInterval(checkLink, linkCheckMs);
+    try {
+      yield* repliesOf(
+        () => channel.makeServerStreamRequest(path, requestSerialize, responseDeserialize, request),
+        signal,
+      );
+    } finally {
+      clearInterval(checks);
+    }
   };
 
 /** Sends some requests, and returns the replies of a stream that stays open. Leaving the iteration early cancels the call. */
@@ -244,6 +287,7 @@ export function streamWith<Sent, Received>(
     stream.on('end', () => close(undefined));
     return {
       send: (message) => stream.write(message),
+      linkDelay: linkOf(channel),
       get pendingBytes() {
         return stream.writableLength;
       },

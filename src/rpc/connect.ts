@@ -1,58 +1,33 @@
 import { ChannelCredentials, credentials, type experimental } from '@grpc/grpc-js';
-import { connect, type Socket } from 'node:net';
+import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { Clock } from '../runtime/clock.js';
 import { Patience } from '../runtime/patience.js';
 import { secureSocket, type ConnectionTls } from '../tls/connect.js';
 import type { Address } from './address.js';
+import type { Traffic } from './call.js';
+import { attemptMs, ConnectTimeout, Dialer } from './dialer.js';
+import { readDuringWrite } from './grpc-session.js';
 
 /**
  * TCP doubles the wait before each retransmission. A connection or an attempt that lived through an outage therefore stays
  * broken for about as long again. These limits replace it by a new one soon after the peer fell silent.
  */
 export const connectionLimits = {
-  /** Time until the peer is tried again with a new socket, beside the earlier ones. */
-  attemptMs: 100,
-  /** Time until an attempt to connect fails. A peer with a longer round trip is unreachable. */
+  attemptMs,
+  /** Time until the first attempt to connect fails. */
   connectMs: 500,
+  /** The same after such a failure, because the peer may only be far away. */
+  farConnectMs: 1000,
   /** Interval of the pings of grpc-js while a call is running, which a peer answers even if it has nothing to send. */
   pingMs: 250,
   /** End of a connection on which no answer arrives. Measured delays extend it. */
   silenceMs: 800,
 } as const;
 
-/** Resolves to the first connection that the peer accepts. Rejects if the peer refuses one, or after `limitMs`. */
-const firstSocket = (address: Address, limitMs: number): Promise<Socket> =>
-  new Promise((resolve, reject) => {
-    const sockets: Socket[] = [];
-    const end = (kept?: Socket) => {
-      clearInterval(attempts);
-      clearTimeout(timeout);
-      for (const socket of sockets.splice(0)) if (socket !== kept) socket.destroy();
-    };
-    const fail = (error: Error) => {
-      end();
-      reject(error);
-    };
-    const attempt = () => {
-      const socket = connect(address, () => {
-        end(socket);
-        resolve(socket);
-      });
-      sockets.push(socket.once('error', fail));
-    };
-    const attempts = setInterval(attempt, connectionLimits.attemptMs);
-    // After a stall, the timer fires before the event of a connection that was accepted in time.
-    const timeout = setTimeout(
-      () => setImmediate(fail, new Error(`no connection within ${limitMs} ms`)),
-      limitMs,
-    );
-    attempt();
-  });
-
-/** As `firstSocket`, but closes the connection. */
+/** Opens a connection and closes it. */
 export const probe = async (address: Address, limitMs: number): Promise<void> =>
-  void (await firstSocket(address, limitMs)).destroy();
+  void (await new Dialer(address).connect(limitMs)).destroy();
 
 /** Called with each new connection of a channel, before anything is sent. The attempt fails if it throws. */
 export type OnSocket = (socket: Socket) => void;
@@ -62,6 +37,9 @@ export type OnSocket = (socket: Socket) => void;
  * shows that the peer can be reached. Without `tls`, connections are not encrypted.
  */
 export class CredentialsWithinLimits extends ChannelCredentials {
+  readonly dialer: Dialer;
+  /** The limit of the next attempt to connect. */
+  connectMs: number = connectionLimits.connectMs;
   /** Outlives the connections of the channel. */
   readonly #patience = new Patience(performance);
 
@@ -70,9 +48,10 @@ export class CredentialsWithinLimits extends ChannelCredentials {
     private readonly tls?: ConnectionTls,
     private readonly onSocket?: OnSocket,
     /** Without frequent pings, a slow response cannot be distinguished from silence. */
-    private readonly detectsSilence = true,
+    readonly detectsSilence = true,
   ) {
     super();
+    this.dialer = new Dialer(address);
   }
 
   override _isSecure(): boolean {
@@ -87,18 +66,29 @@ export class CredentialsWithinLimits extends ChannelCredentials {
     const connector = credentials.createInsecure()._createSecureConnector(...args);
     return {
       ...connector,
-      waitForReady: () => probe(this.address, connectionLimits.connectMs),
+      waitForReady: async () => void (await this.#connect()).destroy(),
       connect: async (socket) => ({ socket: await this.#prepare(socket), secure: this._isSecure() }),
     };
   }
 
   /** Opens a connection outside of grpc-js, with the same limits and encryption. */
   async dial(): Promise<Socket> {
-    const socket = await firstSocket(this.address, connectionLimits.connectMs);
+    const socket = await this.#connect();
     try {
       return await this.#prepare(socket.setNoDelay());
     } catch (error) {
       socket.destroy();
+      throw error;
+    }
+  }
+
+  async #connect(): Promise<Socket> {
+    try {
+      const socket = await this.dialer.connect(this.connectMs);
+      this.connectMs = connectionLimits.connectMs;
+      return socket;
+    } catch (error) {
+      if (error instanceof ConnectTimeout) this.connectMs = connectionLimits.farConnectMs;
       throw error;
     }
   }
@@ -113,8 +103,6 @@ export class CredentialsWithinLimits extends ChannelCredentials {
 }
 
 type ConnectorArguments = Parameters<ChannelCredentials['_createSecureConnector']>;
-
-type Traffic = Pick<Socket, 'bytesRead' | 'bytesWritten'>;
 
 const noTraffic: Traffic = { bytesRead: 0, bytesWritten: 0 };
 
@@ -177,6 +165,7 @@ function endWhenSilent(socket: Socket, patience: Patience): void {
   // The shared timer can fire at once, which must not shorten the time for the handshake.
   let isNew = checkTimer !== undefined;
   checkRegularly(socket, () => {
+    readDuringWrite(socket);
     if (detector.check(isNew ? noTraffic : socket)) socket.destroy();
     isNew = false;
   });

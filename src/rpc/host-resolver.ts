@@ -1,11 +1,13 @@
-import { experimental } from '@grpc/grpc-js';
+import { experimental, type ChannelOptions } from '@grpc/grpc-js';
 import { isIP } from 'node:net';
 import { formatAddress, parseAddress, type Address } from './address.js';
 
 const scheme = 'synod-host';
+/** The option of a channel that holds the `lookup` of its `Dialer`. */
+export const lookupOption = 'synod.lookup';
 
 /**
- * Passes a host name on to the socket, which looks it up for each connection. The resolver of grpc-js keeps an IP address for at
+ * Leaves a host name to the `Dialer`, which resolves it for each connection. The resolver of grpc-js keeps an IP address for at
  * least 30 seconds, and a connection to an address that drops packets takes minutes to fail. In Kubernetes, each new pod leaves
  * such an address behind.
  */
@@ -15,6 +17,7 @@ class HostResolver implements experimental.Resolver {
   constructor(
     private readonly target: experimental.GrpcUri,
     private readonly listener: experimental.ResolverListener,
+    private readonly options: ChannelOptions,
   ) {}
 
   static getDefaultAuthority({ path }: experimental.GrpcUri): string {
@@ -23,7 +26,9 @@ class HostResolver implements experimental.Resolver {
 
   updateResolution(): void {
     this.#pending ??= setImmediate(() => {
-      const endpoint = { addresses: [parseAddress(this.target.path)] };
+      // grpc-js passes the whole address to `net.connect`.
+      const lookup: unknown = this.options[lookupOption];
+      const endpoint = { addresses: [{ ...parseAddress(this.target.path), lookup }] };
       this.listener(experimental.statusOrFromValue([endpoint]), {}, null, '');
     });
   }

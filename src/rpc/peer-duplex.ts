@@ -1,4 +1,5 @@
 import type { Client, MethodDefinition } from '@grpc/grpc-js';
+import { Socket } from 'node:net';
 import type { Envelope } from '../replicated-log/header.js';
 import type { ReplicaId } from '../replicated-log/ids.js';
 import type { PeerRegistry } from '../replicated-log/peer-registry.js';
@@ -7,6 +8,7 @@ import type { Duplex, DuplexEvents, OpenDuplex } from './call.js';
 import { toCallError, type CallError, clientCancelled } from './call-error.js';
 import { openByteStream } from './byte-stream.js';
 import { checkedDecoder } from './decoding.js';
+import { windowBytes } from './direct/connection.js';
 import { mountStream } from './handlers.js';
 import { countMalformed, decodeRequest, recordRefusal, translateRefusal, type Codec } from './peer-method.js';
 import type { Server } from './server.js';
@@ -121,6 +123,9 @@ export function peerDuplex<Body, Message>(
       get pendingBytes() {
         return outbox.pendingBytes;
       },
+      get traffic() {
+        return call.traffic;
+      },
       end: () => {
         if (close()) call.cancel();
       },
@@ -148,7 +153,8 @@ export function servePeerDuplex<Body, Message>(
     method.path,
     // Replies are encoded earlier, to count the bytes that wait.
     (bytes: Buffer) => bytes,
-    (send, { end }) => {
+    (send, { end, flow, call: { socket } }) => {
+      flow.enlargeWindow?.(windowBytes);
       const outbox = new Outbox(send);
       const direct = directCodec();
       const events = accept({
@@ -157,6 +163,7 @@ export function servePeerDuplex<Body, Message>(
         get pendingBytes() {
           return outbox.pendingBytes;
         },
+        traffic: socket instanceof Socket ? socket : undefined,
         end: (error) => {
           outbox.close();
           end(translateRefusal(error));

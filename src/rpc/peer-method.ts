@@ -166,6 +166,9 @@ export const recordingRefusals =
     }
   };
 
+/** The largest command needs this long at 140 kbit/s. */
+const transferLimitMs = 600_000;
+
 /** Returns a function that calls a unary method of a peer. Stores refusals for the status output. */
 export function peerCall<Body, Message, Reply, ReplyMessage>(
   registry: PeerRegistry,
@@ -177,7 +180,7 @@ export function peerCall<Body, Message, Reply, ReplyMessage>(
 ): Call<Envelope<Body>, Envelope<Reply>> {
   const call = recordingRefusals(registry, peer, unaryCall(channel, method));
   return async (envelope, options) => {
-    const answer = await call(request.write(envelope), options);
+    const answer = await call(request.write(envelope), { ...options, transferLimitMs });
     try {
       return reply.read(answer);
     } catch (error) {

@@ -9,6 +9,7 @@ import type { HttpApi } from '../grpc-server/http-exchange.js';
 import type { PageAt } from '../grpc-server/plain-response.js';
 import { GrpcServer, type Traffic } from '../grpc-server/server.js';
 import { statusCode } from '../grpc-server/status-code.js';
+import { Listeners } from '../runtime/events.js';
 import { errorMessage } from '../runtime/errors.js';
 import { CredentialsError } from '../tls/credentials.js';
 import { createTlsListener, type ListenerTls } from '../tls/listener.js';
@@ -87,6 +88,8 @@ type ObserverFor = (path: string, request: MethodHandler['request']) => CallObse
 /** A gRPC server on one or more addresses. */
 export class Server {
   readonly bytes = new ByteCounter();
+  /** Emits the path for each part of a long unary request that is arriving slowly. */
+  readonly slowRequests = new Listeners<[path: string]>();
   readonly #grpc: GrpcServer;
   readonly #listeners: NetServer[] = [];
   readonly #methods = new Map<string, MethodHandler>();
@@ -107,6 +110,7 @@ export class Server {
     poolBytes = defaultPoolBytes,
   ) {
     this.#grpc = new GrpcServer({
+      onSlowRequest: (path) => this.slowRequests.emit(path),
       receiveLimitBytes,
       maxTotalCallBytes: poolBytes,
       maxTotalRequestBytes: poolBytes,

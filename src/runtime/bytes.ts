@@ -40,3 +40,13 @@ export function writeBinaryString(target: Buffer, text: string, offset: number):
   else for (let index = 0; index < text.length; index += 1) target[offset + index] = text.charCodeAt(index);
   return offset + text.length;
 }
+
+/** A tag and a short number. */
+const scalarBytes = 4;
+
+/** Estimates the encoded size of a message. */
+export function estimatedBytes(value: unknown): number {
+  if (value instanceof Uint8Array || typeof value === 'string') return value.length;
+  if (typeof value !== 'object' || value === null) return scalarBytes;
+  return Object.values(value).reduce((sum: number, field) => sum + estimatedBytes(field), 0);
+}

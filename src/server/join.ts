@@ -11,14 +11,14 @@ import type { JoinedCluster, JoinTerms } from '../replica/membership/operations.
 import type { Replica } from '../replica/replica.js';
 import type { Incarnation } from '../replicated-log/ids.js';
 import { addressOfUrl, schemeOfUrl } from '../replicated-log/peer-urls.js';
-import { formatAddress, type Address } from '../rpc/address.js';
+import { formatAddress, parseAddress, type Address } from '../rpc/address.js';
 import { CallError, type CallReason } from '../rpc/call-error.js';
-import { unaryCall } from '../rpc/channel.js';
+import { openSingleUseChannel, unaryCall } from '../rpc/channel.js';
 import { errorMessage } from '../runtime/errors.js';
 import type { Logger } from '../runtime/logger.js';
 import type { ConnectionTls } from '../tls/connect.js';
 import { peerAddressBeside } from './addresses.js';
-import { openPeerChannel, type TlsForScheme } from './peer-channel.js';
+import type { TlsForScheme } from './peer-channel.js';
 
 /** No member of the cluster lets the replica join. */
 export class JoinError extends Error {
@@ -205,7 +205,7 @@ async function ask(
   request: JoinRequest,
   tls: ConnectionTls | undefined,
 ): Promise<JoinedCluster> {
-  const channel = openPeerChannel(address, [], tls);
+  const channel = openSingleUseChannel(parseAddress(address), [], tls);
   try {
     const call = unaryCall(channel, definition.join);
     // The check of a reservation adds a read to the write.

@@ -38,6 +38,7 @@ export function groupConnector(
     };
     return {
       send: (frame) => stream.send(frame),
+      linkDelay: stream.linkDelay,
       get pendingBytes() {
         return stream.pendingBytes;
       },

@@ -1,7 +1,7 @@
 import { InspectServiceService as definition } from '../../gen/synod/inspect/v1/inspect.js';
 import { parseAddress } from '../rpc/address.js';
 import type { CallOptions } from '../rpc/call.js';
-import { unaryCall } from '../rpc/channel.js';
+import { openSingleUseChannel, unaryCall } from '../rpc/channel.js';
 import { openClientChannel, type ClientCredentials } from '../rpc/client-channel.js';
 import { errorMessage } from '../runtime/errors.js';
 import { describeCallError } from '../rpc/describe-error.js';
@@ -16,7 +16,7 @@ export class StatusClient {
     readonly endpoint: string,
     credentials: ClientCredentials = {},
   ) {
-    this.#channel = openClientChannel(parseAddress(endpoint), credentials);
+    this.#channel = openClientChannel(parseAddress(endpoint), credentials, [], openSingleUseChannel);
     this.#getStatus = unaryCall(this.#channel, definition.getStatus);
   }
 

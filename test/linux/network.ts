@@ -1,3 +1,4 @@
+import { readFileSync } from 'node:fs';
 import { run } from './run.js';
 
 const ip = (line: string): void => run('ip', ...line.split(' '));
@@ -40,6 +41,21 @@ export class RoutedHosts {
   /** The words that run a program on a host. */
   on(host: number): readonly string[] {
     return ['nsenter', `--net=/run/netns/host${host}`];
+  }
+
+  /** Limits both directions of the link of a host, as a router with a queue of 200 ms does. */
+  limitRate(host: number, rate: string): void {
+    const limit = `root tbf rate ${rate} burst 4kb latency 200ms`;
+    for (const line of [
+      `-n router qdisc replace dev to${host}`,
+      `${host === 0 ? '' : `-n host${host} `}qdisc replace dev eth0`,
+    ])
+      run('tc', ...`${line} ${limit}`.split(' '));
+  }
+
+  /** What this process has sent through its link. */
+  sentBytes(): number {
+    return Number(readFileSync('/proc/self/net/dev', 'utf8').split('eth0:')[1]?.trim().split(/ +/)[8]);
   }
 
   /** Drops all packets between hosts, this process included. */

@@ -34,9 +34,9 @@ interface Unsent extends Ordered {
   readonly call: GroupCall;
 }
 
-/** Time is counted in ticks, so that a stall of this process is not held against the other one. */
+/** Time is counted in ticks, so that a stall of this process is not held against the other one. Those on a busy link do not count. */
 const tickMs = 500;
-const limitTicks = { connecting: 2, silent: 5, call: 20, range: 120, idle: 20 } as const;
+const limitTicks = { connecting: 4, silent: 5, call: 20, range: 120, idle: 20 } as const;
 /** A call is not sent with less time left, because it would probably end with an unknown outcome. */
 const responseTicks = 4;
 /** One client can take 64 MiB of it. */
@@ -268,6 +268,10 @@ export class GroupStream {
 
   readonly #onTick = (): void => {
     this.#timer = this.options.clock.timer(tickMs, this.#onTick);
+    if (this.#pending.size > 0 && (this.#stream.linkDelay?.lastSeenMsAgo() ?? Infinity) < tickMs) {
+      this.#silentTicks = 0;
+      return;
+    }
     this.#tick += 1;
     this.#silentTicks += 1;
     this.#dropLateCalls();

@@ -1,7 +1,7 @@
 import type { MethodDefinition } from '@grpc/grpc-js';
 import { parseAddress } from '../../rpc/address.js';
 import { CallError, type CallReason } from '../../rpc/call-error.js';
-import { unaryCall } from '../../rpc/channel.js';
+import { openSingleUseChannel, unaryCall } from '../../rpc/channel.js';
 import { openClientChannel } from '../../rpc/client-channel.js';
 import { describeCallError } from '../../rpc/describe-error.js';
 import { majorityOf } from '../../status/quorum.js';
@@ -49,7 +49,7 @@ export async function callAnyReplica<Request, Reply>(
 ): Promise<Reply | CallError | undefined> {
   const credentials = await clientCredentials(flags);
   for (const endpoint of flags.endpoints) {
-    const channel = openClientChannel(parseAddress(endpoint), credentials);
+    const channel = openClientChannel(parseAddress(endpoint), credentials, [], openSingleUseChannel);
     try {
       return await unaryCall(channel, method)(request, {
         timeoutMs: flags.timeout,

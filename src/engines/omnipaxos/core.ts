@@ -203,8 +203,9 @@ export class OmnipaxosCore {
     );
   }
 
-  /** Ends a heartbeat round. */
-  tick(): void {
+  /** Ends a heartbeat round. @param delayed the peers whose messages wait for a busy link */
+  tick(delayed: readonly ReplicaId[] = []): void {
+    for (const peer of delayed) this.#sequencePaxos.onDelayed(peer);
     const leader = this.#likelyLeader();
     const isReachable = leader !== undefined && this.#connected.has(leader);
     this.#sequencePaxos.tick(isReachable ? leader : undefined);

@@ -10,6 +10,7 @@ import { Listeners, type Trace } from '../../runtime/events.js';
 import type { Random } from '../../runtime/random.js';
 import type { Journal } from '../../storage/journal.js';
 import { emptyLog } from './accepted-log.js';
+import { BusyLinks } from './busy-links.js';
 import { PeerConnections } from './connections.js';
 import { isSameLeadership, OmnipaxosCore, type Leadership } from './core.js';
 import { Fanout } from './fanout.js';
@@ -97,6 +98,7 @@ export class OmnipaxosPeer {
   readonly #votingAllowed: Promise<void>;
   readonly #ticker: Ticker;
   readonly #roundLength: RoundLength;
+  readonly #busyLinks: BusyLinks;
   readonly #pendingVotes: PendingVotes;
   readonly #trace: Trace | undefined;
   readonly #onFatalError: (error: unknown) => void;
@@ -151,6 +153,7 @@ export class OmnipaxosPeer {
     this.#reportedDecidedEnd = this.decidedEnd;
     this.#durablyDecidedEnd = this.decidedEnd;
     this.#roundLength = new RoundLength({ ...options, patience: registry.patience });
+    this.#busyLinks = new BusyLinks((peer) => this.#connections.trafficOf(peer), options.electionTimeoutMs);
     this.#pendingVotes = new PendingVotes(clock);
     this.#connections = new PeerConnections({
       registry,
@@ -395,6 +398,7 @@ export class OmnipaxosPeer {
     // The core asks the excused peers now, as it asks one that connects.
     for (const excused of this.#core.excusedPeers) this.#roundLength.onConnected(excused);
     this.#roundLength.onDisconnected(peer);
+    this.#busyLinks.onDisconnected(peer);
     this.#run(() => this.#core.disconnected(peer));
   }
 
@@ -403,6 +407,7 @@ export class OmnipaxosPeer {
     const problem = messageProblem(this.#checks, peer, message);
     if (problem !== undefined) throw this.registry.refuse('garbled', `${message.kind}: ${problem}`, peer);
     if (message.kind === 'heartbeat') this.#roundLength.onHeartbeat(peer, message.round);
+    this.#busyLinks.onMessage(peer);
     if (this.#trace !== undefined) traceReceived(this.#trace, message);
     this.#run(() => this.#core.receive(peer, message));
     if (message.kind !== 'heartbeat-request') return;
@@ -419,8 +424,12 @@ export class OmnipaxosPeer {
   }
 
   #advanceRound(mayEndEarly: boolean): void {
+    const isLeader = this.leadership.kind !== 'following';
+    const busy = this.#busyLinks.tick((peer) => this.#roundLength.isAwaiting(peer), isLeader);
+    for (const peer of busy) this.registry.markContact(peer);
     if (!this.#roundLength.tick(mayEndEarly)) return;
-    this.#run(() => this.#core.tick());
+    this.#busyLinks.onRoundStart();
+    this.#run(() => this.#core.tick(busy));
     for (const peer of this.#core.excusedPeers) this.#roundLength.onExcused(peer);
   }
 

@@ -55,6 +55,10 @@ export class RoundLength {
     if (peer !== undefined) peer.hasResponded = true;
   }
 
+  isAwaiting(peer: ReplicaId): boolean {
+    return this.#peers.get(peer)?.hasResponded === false;
+  }
+
   onHeartbeat(from: ReplicaId, round: number): void {
     const { clock, patience } = this.#options;
     const peer = this.#peers.get(from);

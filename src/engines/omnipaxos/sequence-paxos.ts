@@ -244,6 +244,22 @@ export class SequencePaxos {
     if (sent.counter > phase.counter) this.phase = requestPrepare(this.#step, from, this.#log);
   }
 
+  /** Counts a peer as alive, and none of its messages as lost, in a round in which they wait for a busy link. */
+  onDelayed(peer: ReplicaId): void {
+    const { phase } = this;
+    const { promised } = this.#log;
+    this.#election.onFollowerReply(peer);
+    if (isLeader(phase)) {
+      const follower = phase.followers.get(peer);
+      if (follower && 'timeout' in follower) follower.timeout.remainingTicks = follower.timeout.totalTicks;
+    } else if (promised?.replica === peer && epochOfBallot(promised) === this.#context.epoch.number) {
+      this.#election.onLeaderMessage(peer, promised);
+      if (phase.kind === 'promised') this.phase = { ...phase, timeoutTicks: followerTimeoutTicks };
+      else if (phase.kind === 'recovering' && phase.retryInTicks > 1)
+        this.phase = { ...phase, retryInTicks: followerTimeoutTicks };
+    }
+  }
+
   /** Retries after timeouts. `leader` is the replica that a recovering follower requests a Prepare from. */
   tick(leader: ReplicaId | undefined): void {
     const phase = this.phase;

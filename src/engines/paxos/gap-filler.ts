@@ -9,6 +9,8 @@ const tickMs = 50;
 const ticksBeforeNoOp = 3;
 /** If no-ops keep winning, they may displace a value that is slow to arrive, in each slot that its proposer tries. */
 const patience = { afterNoOps: 3, factorLimit: 64, forgottenAfterMs: 5000 } as const;
+/** The values that keep arriving can be for other slots than the gap. */
+const arrivalLimitMs = 120_000;
 /** Slots requested by one Learn. The reply is also bounded in bytes. */
 const slotsPerLearn = 1024;
 
@@ -93,7 +95,12 @@ export class GapFiller {
   #isInTransit(slot: Slot): boolean {
     const { peer } = this.#options;
     const ageTicks = slot === this.#gap ? this.#ageTicks : 0;
+    if (this.#awaitsValue(ageTicks)) return peer.isOpen(slot);
     return peer.isOpen(slot) && Math.max(ticksBeforeNoOp, ageTicks) * tickMs < peer.transit.ms;
+  }
+
+  #awaitsValue(ageTicks: number): boolean {
+    return this.#options.peer.transit.isValueArriving && ageTicks * tickMs < arrivalLimitMs;
   }
 
   #firstMissing(): Slot {
@@ -131,7 +138,8 @@ export class GapFiller {
     const source = this.#peerWithDecision(gap);
     if (source !== undefined) void this.fetchFrom(source.peer, source.through);
     const transitTicks = this.#options.peer.transit.ms / tickMs;
-    if (this.#ageTicks >= Math.max(this.#patienceTicks, transitTicks)) this.#proposeNoOps(gap);
+    if (this.#ageTicks >= Math.max(this.#patienceTicks, transitTicks) && !this.#awaitsValue(this.#ageTicks))
+      this.#proposeNoOps(gap);
     this.#watch();
   }
 

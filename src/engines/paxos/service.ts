@@ -23,6 +23,9 @@ import {
 export function servePaxosPeer(server: Server, peer: PaxosPeer): void {
   const { registry } = peer;
   const { prepare, accept, decide, learn, reach } = definition;
+  server.slowRequests.add((path) => {
+    if (path === accept.path || path === decide.path) peer.transit.onPartOfValue();
+  });
   servePeerMethod(server, registry, prepare, prepareCodec, prepareReplyCodec, (request) =>
     peer.handlePrepare(request),
   );

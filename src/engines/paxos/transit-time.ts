@@ -7,6 +7,7 @@ const limitMsPerByte = 1000 / 2 ** 20;
 /** Bounds the wait for a proposer that has failed. */
 const limitMs = 2000;
 const periodMs = 2000;
+const pauseLimitMs = 1000;
 
 /** The highest sample of this period and the previous one. */
 class RecentMaximum {
@@ -44,10 +45,21 @@ export class TransitTime {
   readonly valueBytes: RecentMaximum;
   /** Of the responses to Prepare and Accept. */
   readonly responseMs: RecentMaximum;
+  #partMs = -Infinity;
 
-  constructor(clock: Clock) {
+  constructor(private readonly clock: Clock) {
     this.valueBytes = new RecentMaximum(clock);
     this.responseMs = new RecentMaximum(clock);
+  }
+
+  /** Records that a part of a value has arrived over a slow link. */
+  onPartOfValue(): void {
+    this.#partMs = this.clock.now();
+  }
+
+  /** Whether another proposer is still sending a value. Its slot is unknown until the message is complete. */
+  get isValueArriving(): boolean {
+    return this.clock.now() - this.#partMs < pauseLimitMs;
   }
 
   get ms(): number {

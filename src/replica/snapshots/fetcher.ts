@@ -2,7 +2,7 @@ import type { ReplicaId, Slot } from '../../replicated-log/ids.js';
 import type { PeerRegistry } from '../../replicated-log/peer-registry.js';
 import type { ReplicatedLog } from '../../replicated-log/replicated-log.js';
 import { checkChunk, isKeepalive, type SnapshotChunk } from '../../replicated-log/snapshot-chunks.js';
-import type { Clock } from '../../runtime/clock.js';
+import type { Clock, Timer } from '../../runtime/clock.js';
 import { errorMessage } from '../../runtime/errors.js';
 import type { Logger } from '../../runtime/logger.js';
 import type { KeyValueStateMachine } from '../../state/machine.js';
@@ -15,7 +15,7 @@ import type { StateKeeper } from '../state-file/keeper.js';
 import type { LogReceiver } from './log-receiver.js';
 import type { PullRequest, SnapshotLink, TransferChunk } from './transfer.js';
 
-/** A transfer without a chunk for this long is cancelled. */
+/** A transfer without progress for this long is cancelled. */
 const stallLimitMs = 5000;
 const firstBackoffMs = 100;
 const backoffLimitMs = 2000;
@@ -58,6 +58,32 @@ interface Download {
 async function discard(download: Download | undefined): Promise<void> {
   await download?.writer?.cancel();
   await download?.incoming.cancel();
+}
+
+/** Runs while the next chunk is awaited. */
+class StallLimit {
+  #timer: Timer | undefined;
+
+  constructor(
+    private readonly clock: Clock,
+    private readonly onStalled: () => void,
+  ) {
+    this.start();
+  }
+
+  start(): void {
+    this.#timer?.cancel();
+    this.#timer = this.clock.timer(stallLimitMs, this.onStalled);
+  }
+
+  readonly extend = (): void => {
+    if (this.#timer !== undefined) this.start();
+  };
+
+  cancel(): void {
+    this.#timer?.cancel();
+    this.#timer = undefined;
+  }
 }
 
 /** A failure of the local disk, not of the transfer. */
@@ -162,18 +188,21 @@ export class SnapshotFetcher {
     const stalled = new AbortController();
     const stop = () => stalled.abort();
     this.#closing.signal.addEventListener('abort', stop, { once: true });
-    let timer = clock.timer(stallLimitMs, stop);
+    const stall = new StallLimit(clock, stop);
     try {
       const request = this.#requestFor(download);
-      const chunks = link.pullSnapshot(registry.envelope(peer, request), { signal: stalled.signal });
+      const chunks = link.pullSnapshot(registry.envelope(peer, request), {
+        signal: stalled.signal,
+        onDelay: stall.extend,
+      });
       for await (const { header, body } of chunks) {
         registry.acceptHeader(header);
-        timer.cancel();
+        stall.cancel();
         const { firstSlot, through, chunk } = body;
         if (firstSlot !== undefined) {
           if (request.nextSlot === undefined) throw new Error('a part of the log was not requested');
           await logReceiver?.take({ firstSlot, through, content: chunk.content, crc: chunk.crc });
-          timer = clock.timer(stallLimitMs, stop);
+          stall.start();
           continue;
         }
         // A replica that was only slow to apply its log can catch up long before a large state has arrived.
@@ -194,7 +223,7 @@ export class SnapshotFetcher {
           this.#compactedThrough = -1;
           return undefined;
         }
-        timer = clock.timer(stallLimitMs, stop);
+        stall.start();
       }
     } catch (error) {
       if (error instanceof LocalFailure) throw error;
@@ -209,7 +238,7 @@ export class SnapshotFetcher {
         return undefined;
       }
     } finally {
-      timer.cancel();
+      stall.cancel();
       this.#closing.signal.removeEventListener('abort', stop);
     }
     return download;

@@ -19,9 +19,9 @@ import type { Backlog } from './backlog.js';
 import type { RowChunks } from './row-chunks.js';
 import type { PullRequest, TransferChunk } from './transfer.js';
 
-/** A transfer holds back log truncation for at most 10 minutes; then it must restart with a newer snapshot (R12). */
+/** A transfer holds back log truncation for 10 minutes; then it must restart with a newer snapshot (R12). */
 const transferLimitMs = 10 * 60_000;
-/** It may take longer if it sends at least 10 chunks a second. */
+/** It may take longer while it advances, and its receiver has this much time for each chunk. */
 const chunkLimitMs = 100;
 
 const isKeepaliveDue = ({ isOnDisk }: StateSnapshot, silentMs: number): boolean =>
@@ -35,6 +35,8 @@ class Transfer {
   hasFailed = false;
   #steps: Iterator<SnapshotChunk | undefined, void>;
   #recent: SnapshotChunk[] = [];
+  /** The furthest chunk so far. A transfer that keeps starting again makes no progress. */
+  #furthest = { number: -1, sentMs: -Infinity };
 
   constructor(
     readonly through: Slot,
@@ -45,7 +47,15 @@ class Transfer {
   }
 
   get endMs(): number {
-    return this.startedAtMs + Math.max(transferLimitMs, chunkLimitMs * (this.#recent.at(-1)?.number ?? 0));
+    const { number, sentMs } = this.#furthest;
+    return Math.max(
+      this.startedAtMs + Math.max(transferLimitMs, chunkLimitMs * number),
+      sentMs + catchUpStallMs,
+    );
+  }
+
+  onSent({ number }: SnapshotChunk, sentMs: number): void {
+    if (number > this.#furthest.number) this.#furthest = { number, sentMs };
   }
 
   hasChunk(number: number): boolean {
@@ -196,7 +206,10 @@ export class SnapshotProvider {
     let sentMs = clock.now();
     while (!signal.aborted && transfer.hasChunk(next)) {
       const chunk = transfer.approach(next);
-      if (chunk !== undefined) next += 1;
+      if (chunk !== undefined) {
+        next += 1;
+        transfer.onSent(chunk, clock.now());
+      }
       if (chunk !== undefined || isKeepaliveDue(transfer.snapshot, clock.now() - sentMs)) {
         yield registry.envelope(header.from, {
           through: transfer.through,

@@ -1,8 +1,10 @@
 import type { Duplex } from 'node:stream';
 import { encodeFields } from '../../grpc-server/hpack.js';
+import { realClock } from '../../nodejs/clock.js';
 import { errorMessage } from '../../runtime/errors.js';
 import { CallError } from '../call-error.js';
 import type { ByteStream, ByteStreamEvents } from '../call.js';
+import { SlowLink } from '../slow-link.js';
 import { unavailable, type CallTarget, type DirectCall } from './call.js';
 import { DirectConnection } from './connection.js';
 
@@ -20,6 +22,7 @@ export class DirectChannel {
   #connection: DirectConnection | undefined;
   #connecting: Promise<DirectConnection> | undefined;
   readonly #methods = new Map<string, CallTarget>();
+  readonly #link = new SlowLink(() => this.#connection?.watched, realClock);
   #isClosed = false;
 
   constructor(
@@ -40,25 +43,28 @@ export class DirectChannel {
         else call.write(message, onSent);
       },
       cancel,
+      get traffic() {
+        return call?.traffic;
+      },
     };
   }
 
-  /** Calls a unary method. The timeout includes the time to connect. Rejects with `CallError`. */
+  /** Calls a unary method. The timeout includes the time to connect, but no wait for a slow link. Rejects with `CallError`. */
   request(path: string, message: Buffer, timeoutMs: number): Promise<Buffer> {
     return new Promise((resolve, reject) => {
       let response: Buffer | undefined;
-      const timeout = setTimeout(() => {
+      const timeout = this.#link.timer(timeoutMs, () => {
         const message = `no response within ${Math.round(timeoutMs)} ms`;
         reject(new CallError({ code: 'DEADLINE_EXCEEDED', reason: 'UNKNOWN', message }));
         cancel();
-      }, timeoutMs);
+      });
       const events: ByteStreamEvents = {
         onMessage: (received) => {
           if (response !== undefined) throw new Error('the server sent a second response');
           response = received;
         },
         onEnd: (error) => {
-          clearTimeout(timeout);
+          timeout.cancel();
           if (error === undefined && response !== undefined) resolve(response);
           else reject(error ?? unavailable('the server sent no response'));
         },

@@ -1,3 +1,4 @@
+import { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { FrameReader, preface } from '../../grpc-server/frame-reader.js';
 import { FrameWriter } from '../../grpc-server/frame-writer.js';
@@ -13,17 +14,20 @@ import {
 import { HeaderBlocks, withoutPadding } from '../../grpc-server/header-blocks.js';
 import { HeaderDecoder } from '../../grpc-server/hpack.js';
 import { Overhead } from '../../grpc-server/overhead.js';
+import { ReceiveWindow } from '../../grpc-server/receive-window.js';
 import { Backlog, SendQueue } from '../../grpc-server/send-queue.js';
 import { encodeSettings, readSettings } from '../../grpc-server/settings.js';
 import type { Stream, StreamHost } from '../../grpc-server/stream.js';
 import { errorMessage } from '../../runtime/errors.js';
 import type { ByteStreamEvents } from '../call.js';
 import { checkRegularly } from '../connect.js';
+import type { WatchedConnection } from '../slow-link.js';
 import { silentServerText } from '../status.js';
 import { DirectCall, type CallTarget } from './call.js';
 
 /** A smaller window would let a follower receive less in a round trip than a busy leader appends. */
-const windowBytes = 8 * 1024 * 1024;
+export const windowBytes = 16 * 1024 * 1024;
+const measuredPing = Buffer.from('measured');
 const headerLimitBytes = 65_536;
 /** Checks before a ping if nothing was sent either. They outlast the interval of Hellos, which test the connection anyway. */
 const idleChecks = 4;
@@ -47,7 +51,8 @@ export class DirectConnection implements StreamHost {
     this.#calls.get(id)?.receiveHeaders(fields, endsStream);
   });
   #nextId = 1;
-  #unacknowledgedBytes = 0;
+  readonly #receiveWindow: ReceiveWindow;
+  #onPingResponse: (() => void) | undefined;
   #checksSinceData = 0;
   /** What had been written when the last data arrived. */
   #answeredBytes = 0;
@@ -57,12 +62,14 @@ export class DirectConnection implements StreamHost {
   constructor(readonly socket: Duplex) {
     this.writer = new FrameWriter(socket, () => this.sendQueue.run());
     this.sendQueue = new SendQueue(this.writer, new Backlog(Infinity));
+    this.#receiveWindow = new ReceiveWindow(this.writer, windowBytes);
     const reader = new FrameReader(this.#receiveFrame.bind(this), 'server');
     socket.on('data', (chunk: Buffer) => {
       this.#checksSinceData = 0;
       this.#answeredBytes = this.writer.writtenBytes;
       try {
         reader.push(chunk);
+        this.#receiveWindow.onChunk(chunk.length, performance.now());
       } catch (error) {
         this.#close(errorMessage(error));
       }
@@ -82,6 +89,16 @@ export class DirectConnection implements StreamHost {
 
   get acceptsCalls(): boolean {
     return !this.#isDraining;
+  }
+
+  get watched(): WatchedConnection | undefined {
+    const ping = (onResponse: () => void): void => {
+      this.#onPingResponse = onResponse;
+      this.writer.frame(frameType.ping, 0, 0, measuredPing);
+    };
+    return this.socket instanceof Socket && !this.socket.destroyed
+      ? { traffic: this.socket, ping }
+      : undefined;
   }
 
   call(target: CallTarget, events: ByteStreamEvents): DirectCall {
@@ -128,11 +145,7 @@ export class DirectConnection implements StreamHost {
   }
 
   #receiveData(flags: number, id: number, payload: Buffer, start: number, end: number): void {
-    this.#unacknowledgedBytes += end - start;
-    if (this.#unacknowledgedBytes > windowBytes / 2) {
-      this.writer.windowUpdate(0, this.#unacknowledgedBytes);
-      this.#unacknowledgedBytes = 0;
-    }
+    this.#receiveWindow.countData(end - start);
     const call = this.#calls.get(id);
     if (call === undefined) return;
     call.countReceived(end - start);
@@ -148,13 +161,23 @@ export class DirectConnection implements StreamHost {
       );
     else if (type === frameType.rstStream)
       this.#calls.get(id)?.fail(`the server reset the stream with code ${payload.readUInt32BE()}`);
-    else if (type === frameType.ping && !isAck) this.writer.frame(type, frameFlag.ack, 0, payload);
+    else if (type === frameType.ping) this.#receivePing(isAck, payload);
     else if (type === frameType.settings && !isAck) this.#receiveSettings(payload);
     else if (type === frameType.goaway) {
       const lastId = payload.readUInt32BE() & maxStreamId;
       this.drain();
       for (const call of this.#calls.values()) if (call.id > lastId) call.fail('the server is shutting down');
     } else if (type === frameType.pushPromise) throw protocolError('PUSH_PROMISE is disabled');
+  }
+
+  #receivePing(isAck: boolean, payload: Buffer): void {
+    if (!isAck) this.writer.frame(frameType.ping, frameFlag.ack, 0, payload);
+    else if (payload.equals(measuredPing)) this.#endPing();
+  }
+
+  #endPing(): void {
+    this.#onPingResponse?.();
+    this.#onPingResponse = undefined;
   }
 
   #receiveSettings(payload: Buffer): void {
@@ -172,6 +195,7 @@ export class DirectConnection implements StreamHost {
     this.writer.end();
     this.sendQueue.close();
     this.socket.destroy();
+    this.#endPing();
     for (const call of this.#calls.values()) call.fail(reason);
   }
 }

@@ -1,3 +1,4 @@
+import type { Traffic } from '../../rpc/call.js';
 import type { Random } from '../../runtime/random.js';
 import type { SimulatedProcess } from '../core/process.js';
 import type { Recording } from '../core/recording.js';
@@ -34,6 +35,8 @@ export interface NetworkOptions {
 }
 
 const shortestDelayMs = 0.1;
+/** A receiver acknowledges the parts of a long message. */
+const bytesPerReceipt = 8192;
 
 /**
  * The simulated network. Delays, drops and duplicates messages according to the current conditions and blocked links.
@@ -105,6 +108,14 @@ export class Network {
     const bandwidths = this.#bandwidths.get(from) ?? new Map<string, Bandwidth>();
     bandwidths.set(to, new Bandwidth(bytesPerSecond));
     this.#bandwidths.set(from, bandwidths);
+  }
+
+  /** The counters at the sender's end of a link. Undefined unless both directions have a limited bandwidth and are open. */
+  trafficOf({ from, to }: DirectedLink): Traffic | undefined {
+    const [outward, inward] = [this.#bandwidths.get(from)?.get(to), this.#bandwidths.get(to)?.get(from)];
+    if (outward === undefined || inward === undefined || !this.isConnected(from, to)) return undefined;
+    const receipts = Math.floor(outward.transmittedBytes(this.nowMs) / bytesPerReceipt);
+    return { bytesRead: inward.transmittedBytes(this.nowMs) + receipts, bytesWritten: outward.queuedBytes };
   }
 
   #transmissionMs({ from, to }: DirectedLink, message: unknown): number {

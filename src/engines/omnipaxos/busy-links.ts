@@ -1,0 +1,84 @@
+/**
+ * Heartbeats wait behind entries on their stream, and on a slow link one entry can take many rounds. An election or a new synchronization
+ * would only send it again. A peer whose heartbeat is missing therefore counts as alive while its connection is making progress.
+ */
+import type { ReplicaId } from '../../replicated-log/ids.js';
+import type { Traffic } from '../../rpc/call.js';
+
+/** Less data delays no heartbeat. */
+const bulkBytes = 4096;
+/** After sending this much, a leader expects a delay before it has seen one, because it would lose its majority in the first round. */
+const longEntriesBytes = 32 * 1024;
+/** A transfer that has begun may pause for this long, as it does after a lost packet. */
+const pauseLimitMs = 1000;
+
+interface Link {
+  /** The counters when this round began. */
+  atRound: Traffic;
+  /** The same for the last round in which the peer responded. Everything before that has arrived. */
+  delivered: Traffic;
+  latest: Traffic;
+  /** Election timeouts since that round in which bytes arrived, and those since the last of them. */
+  activeTimeouts: number;
+  silentTimeouts: number;
+}
+
+export class BusyLinks {
+  readonly #links = new Map<ReplicaId, Link>();
+
+  constructor(
+    private readonly trafficOf: (peer: ReplicaId) => Traffic | undefined,
+    private readonly electionTimeoutMs: number,
+  ) {}
+
+  /** A replica that may not vote sends no messages, and must not count although its Hellos use the connection. */
+  onMessage(peer: ReplicaId): void {
+    const latest = this.#links.has(peer) ? undefined : this.#countersOf(peer);
+    if (latest !== undefined)
+      this.#links.set(peer, {
+        atRound: latest,
+        delivered: latest,
+        latest,
+        activeTimeouts: 0,
+        silentTimeouts: 0,
+      });
+  }
+
+  onDisconnected(peer: ReplicaId): void {
+    this.#links.delete(peer);
+  }
+
+  /** Counts an election timeout, and returns the peers whose heartbeat is missing because their link is busy. */
+  tick(owesHeartbeat: (peer: ReplicaId) => boolean, isLeader: boolean): ReplicaId[] {
+    const busy: ReplicaId[] = [];
+    for (const [peer, link] of this.#links) {
+      const before = link.latest;
+      link.latest = this.#countersOf(peer) ?? before;
+      const isActive = link.latest.bytesRead > before.bytesRead;
+      link.silentTimeouts = isActive ? 0 : link.silentTimeouts + 1;
+      link.activeTimeouts += Number(isActive);
+      if (!owesHeartbeat(peer))
+        [link.delivered, link.activeTimeouts, link.silentTimeouts] = [link.atRound, 0, 0];
+      else if (this.#isBusy(link, isLeader)) busy.push(peer);
+    }
+    return busy;
+  }
+
+  onRoundStart(): void {
+    for (const link of this.#links.values()) link.atRound = link.latest;
+  }
+
+  #isBusy({ latest, delivered, activeTimeouts, silentTimeouts }: Link, isLeader: boolean): boolean {
+    const sentBytes = latest.bytesWritten - delivered.bytesWritten;
+    if (sentBytes + latest.bytesRead - delivered.bytesRead < bulkBytes) return false;
+    // What arrived in one timeout can be the last bytes of a leader that has stopped, and its successor must not wait.
+    const hasBegun =
+      activeTimeouts > 1 || (isLeader && (activeTimeouts > 0 || sentBytes >= longEntriesBytes));
+    return silentTimeouts * this.electionTimeoutMs <= (hasBegun ? pauseLimitMs : 0);
+  }
+
+  #countersOf(peer: ReplicaId): Traffic | undefined {
+    const traffic = this.trafficOf(peer);
+    return traffic && { bytesRead: traffic.bytesRead, bytesWritten: traffic.bytesWritten };
+  }
+}
