@@ -189,7 +189,7 @@ export const agreementMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'engines/paxos/gap-filler.js',
-        find: 'if (this.#ageTicks >= Math.max(this.#patienceTicks, transitTicks))',
+        find: 'if (this.#ageTicks >= Math.max(this.#patienceTicks, transitTicks) && !this.#awaitsValue(this.#ageTicks))',
         replace: 'if (this.#ageTicks < 0)',
       },
     ],

@@ -3,8 +3,8 @@ import type { Edit, Mutant } from './mutant.js';
 /** More changes fit into a run, and more slots are near one. */
 const shortDistance: Edit = {
   file: 'sim/clusters/voting-cluster.js',
-  find: 'const changeDistanceSlots = 20;',
-  replace: 'const changeDistanceSlots = 2;',
+  find: 'const shortDistanceSlots = 20;',
+  replace: 'const shortDistanceSlots = 2;',
 };
 
 /** Mutants of the rules for changes of the members. */

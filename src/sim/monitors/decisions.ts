@@ -36,10 +36,12 @@ export class DecisionMonitor {
   }
 
   onEvent(me: ReplicaId, event: string, details: Readonly<Record<string, unknown>>): void {
-    const { ballot, acceptedEnd, through, number, reach } = details;
+    const { ballot, acceptedEnd, through, floor, number, reach } = details;
     if (event === 'own-vote-counted' || event === 'accepted-sent') {
       if (isBallot(ballot)) this.onDurableVote(me, ballot, Number(acceptedEnd));
     } else if (event === 'decided') this.#onDecided(me, Number(through) + 1);
+    // Snapshots are checked by their digests.
+    else if (event === 'snapshot-floor-synced') this.#chosenEnd = Math.max(this.#chosenEnd, Number(floor));
     else if (event === 'barrier-asked') this.#rounds.set(`${me} ${Number(number)}`, this.#decidedEnd);
     else if (event === 'barrier-passed') this.#onRead(me, `${me} ${Number(number)}`, Number(reach) + 1);
   }

@@ -159,7 +159,7 @@ describe('the OmniPaxos wire format', () => {
         refused.add(`${sample.kind!.$case}.${name}`);
       }
     }
-    expect(refused).to.have.property('size', 26);
+    expect(refused).to.have.property('size', 28);
   });
 
   it('rejects invalid, implausible and missing ballots', () => {
