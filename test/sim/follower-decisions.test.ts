@@ -9,7 +9,7 @@ function lose({ simulation: { network } }: SimulatedCluster, isLost: (message: M
   const draw = network.drawStreamDelivery.bind(network);
   network.drawStreamDelivery = (link, frame) => {
     const exchange = frame as { body?: Message[] };
-    exchange.body &&= exchange.body.filter((message) => !isLost(message));
+    if (exchange.body) exchange.body = exchange.body.filter((message) => !isLost(message));
     return draw(link, frame);
   };
   return () => void (network.drawStreamDelivery = draw);

@@ -1,11 +1,15 @@
 import { expect } from 'chai';
-import { isExhaustive } from '../../support/run-settings.js';
+import { itWhenExhaustive } from '../../support/exhaustive.js';
 import { visitAllStates } from './vote-model.js';
 
 describe('the model of decisions by followers', () => {
-  const slots = isExhaustive ? 2 : 1;
-  it(`is safe in every state of two ballots and ${slots} slots`, () => {
-    expect(visitAllStates({ slots, ballots: 2 })).to.be.above(10_000);
+  // Two ballots with two slots have 4.9 million states, which take ten minutes.
+  it('is safe in every state of two ballots', () => {
+    expect(visitAllStates({ slots: 1, ballots: 2 })).to.be.above(10_000);
+  });
+
+  itWhenExhaustive('is safe in every state of two slots', () => {
+    expect(visitAllStates({ slots: 2, ballots: 1 })).to.be.above(10_000);
   });
 
   for (const [mistake, ballots, violation] of [
