@@ -8,6 +8,8 @@ import type { Capacity } from './lane.js';
 const roundTrips = 1.5;
 /** A request may take this much longer without counting as queued, because batches gather. */
 const slackMs = 2;
+/** The factor for each round trip. */
+const fastestGrowth = 3;
 const greatestCost = 8 * 2 ** 20;
 /** The round trip is the shortest time that a request has taken. It can rise only after such a period. */
 const periodMs = 2000;
@@ -36,11 +38,18 @@ export class Window implements Capacity {
     this.#wasFull ||= isFull;
     this.#shortestOfPeriodMs = Math.min(this.#shortestOfPeriodMs, tookMs);
     this.#roundTripMs = Math.min(this.#roundTripMs, tookMs);
-    const factor = Math.min(2, (roundTrips * this.#roundTripMs + slackMs) / tookMs);
-    const target = Math.min(greatestCost, this.leastCost + factor * this.limit);
+    const target = Math.min(greatestCost, this.leastCost + this.#factorAfter(tookMs) * this.limit);
     // A window that is not used says nothing about a larger one.
     if (target > this.limit && !isFull) return;
     this.limit += (target - this.limit) * Math.min(1, cost / this.limit);
+  }
+
+  #factorAfter(tookMs: number): number {
+    const roundTripMs = this.#roundTripMs;
+    const steady = Math.min(2, (roundTrips * roundTripMs + slackMs) / tookMs);
+    // A burst would need many round trips to fill a long link. The window therefore grows faster while little is queued.
+    const unqueued = ((roundTrips - 1) * roundTripMs) / (tookMs - roundTripMs + slackMs);
+    return Math.max(steady, Math.min(fastestGrowth, unqueued));
   }
 
   #beginPeriod(nowMs: number): void {

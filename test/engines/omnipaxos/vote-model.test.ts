@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { itWhenExhaustive } from '../../support/exhaustive.js';
+import { isExhaustive } from '../../support/run-settings.js';
 import { visitAllStates } from './vote-model.js';
 
 describe('the model of decisions by followers', () => {
@@ -8,9 +8,10 @@ describe('the model of decisions by followers', () => {
     expect(visitAllStates({ slots: 1, ballots: 2 })).to.be.above(10_000);
   });
 
-  itWhenExhaustive('is safe in every state of two slots', () => {
-    expect(visitAllStates({ slots: 2, ballots: 1 })).to.be.above(10_000);
-  });
+  if (isExhaustive)
+    it('is safe in every state of two slots', () => {
+      expect(visitAllStates({ slots: 2, ballots: 1 })).to.be.above(10_000);
+    });
 
   for (const [mistake, ballots, violation] of [
     ['report before the sync', 1, 'no durable majority'],

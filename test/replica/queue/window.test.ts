@@ -39,6 +39,10 @@ describe('the window of the request queue', () => {
       expect(queuedMs).to.be.below(40 + roundTripMs);
     });
 
+  it('fills a long link within four round trips', () => {
+    expect(flood(1, () => 300, 4 * 300 + 1100).use).to.be.above(0.98);
+  });
+
   it('follows a round trip that grows during a flood', () => {
     expect(flood(1, (nowMs) => (nowMs < 1000 ? 1 : 100), 8000).use).to.be.above(0.98);
   });
