@@ -9,7 +9,7 @@ const layers = {
   nodejs: ['storage', 'runtime'],
   'grpc-server': [],
   tls: ['runtime'],
-  rpc: ['grpc-server', 'tls', 'replicated-log', 'runtime'],
+  rpc: ['grpc-server', 'tls', 'nodejs', 'replicated-log', 'runtime'],
   'state/mvcc': ['runtime'],
   state: ['replicated-log', 'runtime'],
   'engines/paxos': ['storage', 'replicated-log', 'rpc', 'runtime'],
@@ -99,6 +99,7 @@ const deterministic = '^src/(runtime|replicated-log|storage|state|engines|replic
 const adapters = [
   '/(service|[a-z-]+-service)\\.ts$',
   '^src/client/clerk\\.ts$',
+  '^src/runtime/crc32\\.ts$',
   '^src/api/(access/|kv/pipeline-wire|admin/reflection|etcd/snapshot)',
 ];
 const codecs = [
@@ -217,7 +218,7 @@ export default {
       from: { path: deterministic, pathNot: [...adapters, '^src/sim/network/'] },
       to: {
         path: '^src/(nodejs|rpc)/|node_modules/@grpc',
-        pathNot: '^src/rpc/(call-error|describe-error|address|decoding|metadata)\\.ts$',
+        pathNot: '^src/rpc/(call-error|describe-error|address|decoding|metadata|slow-link)\\.ts$',
         dependencyTypesNot: ['type-only'],
       },
     },

@@ -31,7 +31,8 @@ function addDependencies() {
   // The native addons are optional packages, and npm succeeds even if it could not download them.
   for (const [path, entry] of Object.entries(jsonIn('package-lock.json').packages)) {
     const isNeeded = !entry.dev && entry.os?.includes('linux') && entry.cpu?.includes(cpu);
-    if (isNeeded && !existsSync(join(synod, path))) throw new Error(`npm did not install ${path}`);
+    if (isNeeded && !entry.libc?.includes('musl') && !existsSync(join(synod, path)))
+      throw new Error(`npm did not install ${path}`);
   }
 }
 

@@ -1,5 +1,4 @@
 import { basename, dirname, resolve } from 'node:path';
-import { crc32 } from 'node:zlib';
 import { SnapshotServiceService as definition } from '../../gen/synod/snapshot/v1/snapshot.js';
 import { saveAsEtcd, type EtcdOutput } from '../etcd-data/save.js';
 import { realClock } from '../nodejs/clock.js';
@@ -19,6 +18,7 @@ import { emptyStore } from '../state/mvcc/store.js';
 import { tallyFor } from '../state/mvcc/tally.js';
 import { backupProblem } from '../state/shards/holdings.js';
 import { beginSnapshotFile, type SnapshotFileWriter } from '../storage/snapshots/files.js';
+import { crc32 } from '../runtime/crc32.js';
 import { SnapshotError } from './restore/errors.js';
 import { withScratchState } from '../server/scratch-state.js';
 

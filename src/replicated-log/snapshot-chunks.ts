@@ -1,5 +1,5 @@
-import { crc32 } from 'node:zlib';
 import { resultsOf } from '../runtime/time-slices.js';
+import { crc32 } from '../runtime/crc32.js';
 import type { StateSnapshot } from './state-machine.js';
 
 /** A part of a snapshot in transfer to another process. */

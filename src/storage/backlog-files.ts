@@ -1,6 +1,6 @@
-import { crc32 } from 'node:zlib';
 import type { Slot } from '../replicated-log/ids.js';
 import { countBefore } from '../runtime/binary-search.js';
+import { crc32 } from '../runtime/crc32.js';
 import type { Disk } from './disk.js';
 import { withFile } from './file-operations.js';
 

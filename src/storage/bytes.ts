@@ -1,4 +1,4 @@
-import { crc32 } from 'node:zlib';
+import { crc32 } from '../runtime/crc32.js';
 
 /** Disks write a sector atomically. Frames and headers begin at multiples of a sector (R6). */
 export const sectorBytes = 512;

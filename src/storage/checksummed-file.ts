@@ -1,4 +1,4 @@
-import { crc32 } from 'node:zlib';
+import { crc32 } from '../runtime/crc32.js';
 import { asBuffer, correctFlippedBit } from './bytes.js';
 import { NoSpaceError, type Disk } from './disk.js';
 import { StorageDamage } from './errors.js';

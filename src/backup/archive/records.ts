@@ -3,9 +3,9 @@
  * CRC-32 of both, and the CRC-32 of these three. The last checksum distinguishes a damaged length from a write that a crash has cut short.
  */
 
-import { crc32 } from 'node:zlib';
 import type { ReadableFile } from '../../etcd-data/bolt-reader.js';
 import { readable } from '../../etcd-data/file.js';
+import { crc32 } from '../../runtime/crc32.js';
 import type { NamedFile } from './names.js';
 
 const at = { headBytes: 0, bodyBytes: 4, contentCrc: 8, ownCrc: 12, content: 16 } as const;

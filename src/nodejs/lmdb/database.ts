@@ -1,10 +1,10 @@
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
-import { crc32 } from 'node:zlib';
 import shortCrc32 from 'crc-32';
 import type * as Lmdb from 'lmdb';
 import { readBinaryString, writeBinaryString } from '../../runtime/bytes.js';
 import { errorMessage } from '../../runtime/errors.js';
+import { crc32 } from '../../runtime/crc32.js';
 
 /** The declarations of the library leave out that this method takes a transaction. */
 export type Database = Lmdb.RootDatabase<Buffer, string> & {

@@ -1,8 +1,8 @@
 import { writeSync } from 'node:fs';
 import { MessageChannel, parentPort } from 'node:worker_threads';
-import { crc32 } from 'node:zlib';
 import { bufferOf, dataViewOf } from '../../runtime/bytes.js';
 import { checksumBytes, forEachChange, partLimitBytes } from '../../runtime/table.js';
+import { crc32 } from '../../runtime/crc32.js';
 import { openDatabase, type Database, type WriterRequest, type WriterResponse } from './database.js';
 
 // This worker commits batches. The library's asynchronous writes would need all puts of a commit in one turn of the main thread.

@@ -1,9 +1,9 @@
-import { crc32 } from 'node:zlib';
 import { keepaliveFor } from '../../replicated-log/snapshot-chunks.js';
 import type { Clock } from '../../runtime/clock.js';
 import type { SavedKeys } from '../../state/snapshot/saved-keys.js';
 import { encodeWithKeys } from '../../state/snapshot/writer.js';
 import type { TransferChunk } from '../snapshots/transfer.js';
+import { crc32 } from '../../runtime/crc32.js';
 
 const keepaliveMs = 1000;
 

@@ -1,7 +1,7 @@
-import { crc32 } from 'node:zlib';
 import type { Slot } from '../../replicated-log/ids.js';
 import { bufferOf } from '../../runtime/bytes.js';
 import type { LogPart } from '../../storage/backlog-files.js';
+import { crc32 } from '../../runtime/crc32.js';
 
 /** The content of a part has each value after its length, which is little-endian. */
 const lengthBytes = 4;

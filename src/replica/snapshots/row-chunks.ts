@@ -1,12 +1,12 @@
 /** Turns the copy of a state file into the chunks of one stream. The copy ends with that stream, and cannot be resumed. */
 
-import { crc32 } from 'node:zlib';
 import { keepaliveFor, keepaliveMs } from '../../replicated-log/snapshot-chunks.js';
 import { Cancellation, type CancelSignal } from '../../runtime/cancellation.js';
 import { ReadExpired } from '../../runtime/table.js';
 import { NoSpaceError } from '../../storage/disk.js';
 import type { StateKeeper } from '../state-file/keeper.js';
 import type { OutgoingRows } from '../state-file/outgoing-rows.js';
+import { crc32 } from '../../runtime/crc32.js';
 import type { TransferChunk } from './transfer.js';
 
 export class RowChunks {

@@ -1,4 +1,3 @@
-import { crc32 } from 'node:zlib';
 import sortedBTree from 'sorted-btree';
 import {
   checksumBytes,
@@ -11,6 +10,7 @@ import {
 import { compareKeys } from '../../state/mvcc/store.js';
 import type { DiskFile, TableOptions } from '../../storage/disk.js';
 import { syncFile, wrapErrorsExceptNoSpace } from '../../storage/file-operations.js';
+import { crc32 } from '../../runtime/crc32.js';
 
 /** The length and the checksum of a batch. */
 const headBytes = 8;

@@ -1,5 +1,5 @@
-import { crc32 } from 'node:zlib';
 import type { Slot } from '../../replicated-log/ids.js';
+import { crc32 } from '../../runtime/crc32.js';
 import {
   addChunk,
   chunkLimitBytes,

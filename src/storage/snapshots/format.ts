@@ -1,7 +1,7 @@
-import { crc32 } from 'node:zlib';
 import type { Slot } from '../../replicated-log/ids.js';
 import { dataViewOf } from '../../runtime/bytes.js';
 import { StorageDamage } from '../errors.js';
+import { crc32 } from '../../runtime/crc32.js';
 
 /** The header fills the first sector of a snapshot file. */
 export const headerBytes = 512;

@@ -1,7 +1,7 @@
-import { crc32 } from 'node:zlib';
 import type { Slot } from '../../replicated-log/ids.js';
 import type { DiskFile } from '../disk.js';
 import { syncFile, wrapErrors, wrapErrorsExceptNoSpace } from '../file-operations.js';
+import { crc32 } from '../../runtime/crc32.js';
 import { SnapshotEncoder } from './encoder.js';
 import {
   addChunk,

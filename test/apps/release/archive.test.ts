@@ -94,7 +94,7 @@ describe('the archive of a release', () => {
   });
 
   it('loads its native addons, and no library of the machine but glibc', () => {
-    const script = `for (const name of ['bcrypt', 'koffi', 'lmdb']) require(name);
+    const script = `for (const name of ['@node-rs/crc32', 'bcrypt', 'koffi', 'lmdb']) require(name);
       process.report.getReport().sharedObjects.join('\\n')`;
     const output = execFileSync('../node/bin/node', ['-p', script], {
       cwd: `${tree}/lib/synod`,
