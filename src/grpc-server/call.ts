@@ -30,6 +30,13 @@ export interface MessageInParts {
   readonly arrival?: Promise<void> | undefined;
 }
 
+/** The counters of a connection. */
+export interface Progress {
+  readonly sentBytes: number;
+  /** What has arrived at this end, plus what the other end has acknowledged. */
+  readonly deliveredBytes: number;
+}
+
 /** Lets the handler of a stream slow its client down. */
 export interface FlowControl {
   /** Whether a further reply would have to wait, because the client has not taken earlier ones of its connection. */
@@ -40,6 +47,7 @@ export interface FlowControl {
   resume(): void;
   /** Lets the client send this much in a round trip. A pause would have to hold as much. */
   enlargeWindow?(bytes: number): void;
+  progress?(): Progress;
 }
 
 export interface TimeLimit {

@@ -1,4 +1,5 @@
 import type { FrameWriter } from './frame-writer.js';
+import { maxPayloadBytes } from './frames.js';
 
 /** Less than half of the default election timeout. */
 const receiptMs = 40;
@@ -39,8 +40,9 @@ export class ReceiveWindow {
   }
 
   #extend(): void {
-    // HTTP/2 forbids an update of 0.
-    const bytes = Math.max(1, this.#usedBytes);
+    // A part of a frame is acknowledged before it is counted.
+    if (this.#usedBytes < -maxPayloadBytes) return;
+    const bytes = Math.max(receiptBytes, this.#usedBytes);
     this.writer.windowUpdate(0, bytes);
     this.#usedBytes -= bytes;
   }

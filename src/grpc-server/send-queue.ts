@@ -33,6 +33,8 @@ export class SendQueue {
   window = defaultWindowBytes;
   /** DATA that the client accepts on a new stream. */
   streamWindow = defaultWindowBytes;
+  /** The sum of all extensions of `window`. */
+  acknowledgedBytes = 0;
   private queued = 0;
   private readonly waiting = new Set<QueuedStream>();
   /** Replies that are encoded later, by stream. The first stream is next. */
@@ -101,6 +103,7 @@ export class SendQueue {
   /** @throws ConnectionError */
   extendWindow(bytes: number): void {
     this.window += bytes;
+    this.acknowledgedBytes += bytes;
     if (this.window > maxWindowBytes)
       throw new ConnectionError(
         errorCode.flowControlError,

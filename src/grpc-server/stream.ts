@@ -1,4 +1,6 @@
+import { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
+import type { Progress } from './call.js';
 import {
   errorCode,
   frameFlag,
@@ -103,6 +105,12 @@ export abstract class Stream implements QueuedStream {
     if (uploads?.isNarrow !== true || this.addedWindow > 0 || this.isRemoteEnded || this.isEnded) return;
     this.addedWindow = streamWindow - narrowWindowBytes;
     writer.windowUpdate(this.id, this.addedWindow);
+  }
+
+  progress(): Progress {
+    const { socket, writer, sendQueue } = this.host;
+    const readBytes = socket instanceof Socket ? socket.bytesRead : 0;
+    return { sentBytes: writer.writtenBytes, deliveredBytes: readBytes + sendQueue.acknowledgedBytes };
   }
 
   /** Lets the client send this much in a round trip. */

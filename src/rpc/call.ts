@@ -30,6 +30,12 @@ export interface Traffic {
   readonly bytesWritten: number;
 }
 
+export interface Progress {
+  readonly sentBytes: number;
+  /** What has arrived at this end of a connection, plus what the other end has acknowledged. */
+  readonly deliveredBytes: number;
+}
+
 export interface LinkDelay {
   /** How long ago calls were last seen waiting behind data that was moving. Callers that wait ask regularly. */
   lastSeenMsAgo(): number;
@@ -54,7 +60,7 @@ export interface Duplex<Message> {
   /** Bytes that wait for the transport. */
   readonly pendingBytes: number;
   /** Of its connection, if the transport knows them. */
-  readonly traffic?: Traffic | undefined;
+  progress?(): Progress | undefined;
   readonly linkDelay?: LinkDelay | undefined;
   /** Ends the stream. No message is received afterwards. */
   end(error?: Error): void;
@@ -73,7 +79,7 @@ export interface ByteStream {
   /** Calls `onSent` when the transport has accepted the message. */
   write(message: Buffer, onSent: () => void): void;
   cancel(): void;
-  readonly traffic?: Traffic | undefined;
+  progress?(): Progress | undefined;
 }
 
 /** Either can still be called after `cancel`. */

@@ -1,5 +1,4 @@
 import type { Client, MethodDefinition } from '@grpc/grpc-js';
-import { Socket } from 'node:net';
 import type { Envelope } from '../replicated-log/header.js';
 import type { ReplicaId } from '../replicated-log/ids.js';
 import type { PeerRegistry } from '../replicated-log/peer-registry.js';
@@ -123,9 +122,7 @@ export function peerDuplex<Body, Message>(
       get pendingBytes() {
         return outbox.pendingBytes;
       },
-      get traffic() {
-        return call.traffic;
-      },
+      progress: () => call.progress?.(),
       end: () => {
         if (close()) call.cancel();
       },
@@ -153,7 +150,7 @@ export function servePeerDuplex<Body, Message>(
     method.path,
     // Replies are encoded earlier, to count the bytes that wait.
     (bytes: Buffer) => bytes,
-    (send, { end, flow, call: { socket } }) => {
+    (send, { end, flow }) => {
       flow.enlargeWindow?.(windowBytes);
       const outbox = new Outbox(send);
       const direct = directCodec();
@@ -163,7 +160,7 @@ export function servePeerDuplex<Body, Message>(
         get pendingBytes() {
           return outbox.pendingBytes;
         },
-        traffic: socket instanceof Socket ? socket : undefined,
+        progress: () => flow.progress?.(),
         end: (error) => {
           outbox.close();
           end(translateRefusal(error));

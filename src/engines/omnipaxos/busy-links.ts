@@ -3,8 +3,10 @@
  * would only send it again. A peer whose heartbeat is missing therefore counts as alive while its connection is making progress.
  */
 import type { ReplicaId } from '../../replicated-log/ids.js';
-import type { Traffic } from '../../rpc/call.js';
+import type { Progress } from '../../rpc/call.js';
 
+/** Less in one election timeout is no progress: a proxy responds to pings even if the replica behind it has frozen. */
+const progressBytes = 1024;
 /** Less data delays no heartbeat. */
 const bulkBytes = 4096;
 /** After sending this much, a leader expects a delay before it has seen one, because it would lose its majority in the first round. */
@@ -14,10 +16,10 @@ const pauseLimitMs = 1000;
 
 interface Link {
   /** The counters when this round began. */
-  atRound: Traffic;
+  atRound: Progress;
   /** The same for the last round in which the peer responded. Everything before that has arrived. */
-  delivered: Traffic;
-  latest: Traffic;
+  atResponse: Progress;
+  latest: Progress;
   /** Election timeouts since that round in which bytes arrived, and those since the last of them. */
   activeTimeouts: number;
   silentTimeouts: number;
@@ -27,17 +29,17 @@ export class BusyLinks {
   readonly #links = new Map<ReplicaId, Link>();
 
   constructor(
-    private readonly trafficOf: (peer: ReplicaId) => Traffic | undefined,
+    private readonly progressOf: (peer: ReplicaId) => Progress | undefined,
     private readonly electionTimeoutMs: number,
   ) {}
 
   /** A replica that may not vote sends no messages, and must not count although its Hellos use the connection. */
   onMessage(peer: ReplicaId): void {
-    const latest = this.#links.has(peer) ? undefined : this.#countersOf(peer);
+    const latest = this.#links.has(peer) ? undefined : this.progressOf(peer);
     if (latest !== undefined)
       this.#links.set(peer, {
         atRound: latest,
-        delivered: latest,
+        atResponse: latest,
         latest,
         activeTimeouts: 0,
         silentTimeouts: 0,
@@ -53,12 +55,12 @@ export class BusyLinks {
     const busy: ReplicaId[] = [];
     for (const [peer, link] of this.#links) {
       const before = link.latest;
-      link.latest = this.#countersOf(peer) ?? before;
-      const isActive = link.latest.bytesRead > before.bytesRead;
+      link.latest = this.progressOf(peer) ?? before;
+      const isActive = link.latest.deliveredBytes - before.deliveredBytes >= progressBytes;
       link.silentTimeouts = isActive ? 0 : link.silentTimeouts + 1;
       link.activeTimeouts += Number(isActive);
       if (!owesHeartbeat(peer))
-        [link.delivered, link.activeTimeouts, link.silentTimeouts] = [link.atRound, 0, 0];
+        [link.atResponse, link.activeTimeouts, link.silentTimeouts] = [link.atRound, 0, 0];
       else if (this.#isBusy(link, isLeader)) busy.push(peer);
     }
     return busy;
@@ -68,17 +70,12 @@ export class BusyLinks {
     for (const link of this.#links.values()) link.atRound = link.latest;
   }
 
-  #isBusy({ latest, delivered, activeTimeouts, silentTimeouts }: Link, isLeader: boolean): boolean {
-    const sentBytes = latest.bytesWritten - delivered.bytesWritten;
-    if (sentBytes + latest.bytesRead - delivered.bytesRead < bulkBytes) return false;
+  #isBusy({ latest, atResponse, activeTimeouts, silentTimeouts }: Link, isLeader: boolean): boolean {
+    const sentBytes = latest.sentBytes - atResponse.sentBytes;
+    if (sentBytes + latest.deliveredBytes - atResponse.deliveredBytes < bulkBytes) return false;
     // What arrived in one timeout can be the last bytes of a leader that has stopped, and its successor must not wait.
     const hasBegun =
       activeTimeouts > 1 || (isLeader && (activeTimeouts > 0 || sentBytes >= longEntriesBytes));
     return silentTimeouts * this.electionTimeoutMs <= (hasBegun ? pauseLimitMs : 0);
-  }
-
-  #countersOf(peer: ReplicaId): Traffic | undefined {
-    const traffic = this.trafficOf(peer);
-    return traffic && { bytesRead: traffic.bytesRead, bytesWritten: traffic.bytesWritten };
   }
 }

@@ -3,7 +3,7 @@ import type { ReplicaId } from '../../replicated-log/ids.js';
 import { limits } from '../../replicated-log/limits.js';
 import type { PeerRegistry } from '../../replicated-log/peer-registry.js';
 import type { TruncationWatermark } from '../../replicated-log/truncation-watermarks.js';
-import type { Duplex, DuplexEvents, Traffic } from '../../rpc/call.js';
+import type { Duplex, DuplexEvents, Progress } from '../../rpc/call.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
 import type { Trace } from '../../runtime/events.js';
 import type { Message } from './messages.js';
@@ -169,8 +169,8 @@ export class PeerConnections {
     return this.#sessions.has(peer);
   }
 
-  trafficOf(peer: ReplicaId): Traffic | undefined {
-    return this.#sessions.get(peer)?.stream.traffic;
+  progressOf(peer: ReplicaId): Progress | undefined {
+    return this.#sessions.get(peer)?.stream.progress?.();
   }
 
   /** Sends a message on the current session; drops it if there is none. */

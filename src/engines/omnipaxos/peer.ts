@@ -153,7 +153,7 @@ export class OmnipaxosPeer {
     this.#reportedDecidedEnd = this.decidedEnd;
     this.#durablyDecidedEnd = this.decidedEnd;
     this.#roundLength = new RoundLength({ ...options, patience: registry.patience });
-    this.#busyLinks = new BusyLinks((peer) => this.#connections.trafficOf(peer), options.electionTimeoutMs);
+    this.#busyLinks = new BusyLinks((peer) => this.#connections.progressOf(peer), options.electionTimeoutMs);
     this.#pendingVotes = new PendingVotes(clock);
     this.#connections = new PeerConnections({
       registry,

@@ -1,4 +1,3 @@
-import { Socket } from 'node:net';
 import { errorCode, frameFlag, frameType } from '../../grpc-server/frames.js';
 import type { HeaderField } from '../../grpc-server/hpack.js';
 import { MessageReader } from '../../grpc-server/message-reader.js';
@@ -6,7 +5,7 @@ import { MessageStream } from '../../grpc-server/message-stream.js';
 import { ReceivedMetadata } from '../../grpc-server/metadata.js';
 import type { StreamHost } from '../../grpc-server/stream.js';
 import { CallError } from '../call-error.js';
-import type { ByteStream, ByteStreamEvents, Traffic } from '../call.js';
+import type { ByteStream, ByteStreamEvents } from '../call.js';
 import { fromTrailers } from '../status.js';
 
 export const unavailable = (message: string): CallError =>
@@ -37,10 +36,6 @@ export class DirectCall extends MessageStream implements ByteStream {
       events.onMessage(message);
       return !this.isEnded;
     });
-  }
-
-  get traffic(): Traffic | undefined {
-    return this.host.socket instanceof Socket ? this.host.socket : undefined;
   }
 
   start(): void {

@@ -43,9 +43,7 @@ export class DirectChannel {
         else call.write(message, onSent);
       },
       cancel,
-      get traffic() {
-        return call?.traffic;
-      },
+      progress: () => call?.progress?.(),
     };
   }
 

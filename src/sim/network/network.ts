@@ -1,4 +1,4 @@
-import type { Traffic } from '../../rpc/call.js';
+import type { Progress } from '../../rpc/call.js';
 import type { Random } from '../../runtime/random.js';
 import type { SimulatedProcess } from '../core/process.js';
 import type { Recording } from '../core/recording.js';
@@ -35,8 +35,6 @@ export interface NetworkOptions {
 }
 
 const shortestDelayMs = 0.1;
-/** A receiver acknowledges the parts of a long message. */
-const bytesPerReceipt = 8192;
 
 /**
  * The simulated network. Delays, drops and duplicates messages according to the current conditions and blocked links.
@@ -111,11 +109,11 @@ export class Network {
   }
 
   /** The counters at the sender's end of a link. Undefined unless both directions have a limited bandwidth and are open. */
-  trafficOf({ from, to }: DirectedLink): Traffic | undefined {
+  progressOf({ from, to }: DirectedLink): Progress | undefined {
     const [outward, inward] = [this.#bandwidths.get(from)?.get(to), this.#bandwidths.get(to)?.get(from)];
     if (outward === undefined || inward === undefined || !this.isConnected(from, to)) return undefined;
-    const receipts = Math.floor(outward.transmittedBytes(this.nowMs) / bytesPerReceipt);
-    return { bytesRead: inward.transmittedBytes(this.nowMs) + receipts, bytesWritten: outward.queuedBytes };
+    const deliveredBytes = inward.transmittedBytes(this.nowMs) + outward.transmittedBytes(this.nowMs);
+    return { sentBytes: outward.queuedBytes, deliveredBytes };
   }
 
   #transmissionMs({ from, to }: DirectedLink, message: unknown): number {

@@ -128,9 +128,7 @@ class SimulatedStream<Message> {
   #duplex(own: Endpoint<Message>, other: Endpoint<Message>): Duplex<Message> {
     const { network } = this.#options;
     return {
-      get traffic() {
-        return other.process.state === 'paused' ? undefined : network.trafficOf(own.link);
-      },
+      progress: () => (other.process.state === 'paused' ? undefined : network.progressOf(own.link)),
       send: (message) => {
         if (own.isOpen) this.#transmit(own, other, { message });
       },
