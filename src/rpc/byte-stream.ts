@@ -14,6 +14,7 @@ function directChannel(channel: Client): DirectChannel | undefined {
     scheme: route._isSecure() ? 'https' : 'http',
     authority: route.address.kind === 'tcp' ? formatAddress(route.address) : 'localhost',
     receiveLimitBytes,
+    onSlowLink: route.onSlowLink,
   }));
 }
 

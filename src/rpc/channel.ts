@@ -92,7 +92,7 @@ function channelWith(
     [lookupOption]: dialer.lookup,
     interceptors: [...interceptors],
   });
-  channel.link = new SlowLink(() => connectionOf(channel, detectsSilence), realClock);
+  channel.link = new SlowLink(() => connectionOf(channel, detectsSilence), realClock, credentials.onSlowLink);
   if (detectsSilence && interceptors.length === 0) channel.route = credentials;
   return channel;
 }

@@ -2,7 +2,7 @@ import { ChannelCredentials, credentials, type experimental } from '@grpc/grpc-j
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { Clock } from '../runtime/clock.js';
-import { Patience } from '../runtime/patience.js';
+import { Patience, patienceLimitMs } from '../runtime/patience.js';
 import { secureSocket, type ConnectionTls } from '../tls/connect.js';
 import type { Address } from './address.js';
 import type { Traffic } from './call.js';
@@ -81,6 +81,9 @@ export class CredentialsWithinLimits extends ChannelCredentials {
       throw error;
     }
   }
+
+  /** A full link loses packets, and a connection is silent until they are sent again. */
+  readonly onSlowLink = (): void => this.#patience.observeDelay(patienceLimitMs);
 
   async #connect(): Promise<Socket> {
     try {

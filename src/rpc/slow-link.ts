@@ -32,6 +32,7 @@ export class SlowLink implements LinkDelay {
   constructor(
     private readonly connection: () => WatchedConnection | undefined,
     private readonly clock: Clock,
+    private readonly onSeen?: () => void,
   ) {}
 
   get wasSlow(): boolean {
@@ -64,7 +65,10 @@ export class SlowLink implements LinkDelay {
     const isRecent = nowMs - this.#checkedMs <= recentCheckMs;
     const arrivedBytes = isRecent ? bytesRead - this.#readBytes : 0;
     const isLate = nowMs - (this.#pingedMs ?? nowMs) >= latePingMs;
-    if (ping === undefined ? arrivedBytes >= bulkBytes / 4 : isLate && arrivedBytes > 0) this.#seenMs = nowMs;
+    if (ping === undefined ? arrivedBytes >= bulkBytes / 4 : isLate && arrivedBytes > 0) {
+      this.#seenMs = nowMs;
+      this.onSeen?.();
+    }
     this.#readBytes = bytesRead;
     this.#checkedMs = nowMs;
   }

@@ -11,8 +11,11 @@ const progressBytes = 1024;
 const bulkBytes = 4096;
 /** After sending this much, a leader expects a delay before it has seen one, because it would lose its majority in the first round. */
 const longEntriesBytes = 32 * 1024;
-/** A transfer that has begun may pause for this long, as it does after a lost packet. */
-const pauseLimitMs = 1000;
+/** How long a transfer may pause, as it does after lost packets: before it has shown progress, and on a link that is known to be slow. */
+const pauseLimitMs = { first: 1000, slow: 3000 } as const;
+/** A link is slow if a heartbeat has waited for this much progress, and is taken to stay so for a while. */
+const slowAfterMs = 300;
+const slowForMs = 10_000;
 
 interface Link {
   /** The counters when this round began. */
@@ -23,6 +26,7 @@ interface Link {
   /** Election timeouts since that round in which bytes arrived, and those since the last of them. */
   activeTimeouts: number;
   silentTimeouts: number;
+  slowLeftMs: number;
 }
 
 export class BusyLinks {
@@ -43,6 +47,7 @@ export class BusyLinks {
         latest,
         activeTimeouts: 0,
         silentTimeouts: 0,
+        slowLeftMs: 0,
       });
   }
 
@@ -58,6 +63,8 @@ export class BusyLinks {
       link.latest = this.progressOf(peer) ?? before;
       const isActive = link.latest.deliveredBytes - before.deliveredBytes >= progressBytes;
       link.silentTimeouts = isActive ? 0 : link.silentTimeouts + 1;
+      const isSlow = isActive && link.activeTimeouts * this.electionTimeoutMs >= slowAfterMs;
+      link.slowLeftMs = isSlow ? slowForMs : link.slowLeftMs - this.electionTimeoutMs;
       link.activeTimeouts += Number(isActive);
       if (!owesHeartbeat(peer))
         [link.atResponse, link.activeTimeouts, link.silentTimeouts] = [link.atRound, 0, 0];
@@ -70,12 +77,17 @@ export class BusyLinks {
     for (const link of this.#links.values()) link.atRound = link.latest;
   }
 
-  #isBusy({ latest, atResponse, activeTimeouts, silentTimeouts }: Link, isLeader: boolean): boolean {
+  #isBusy(
+    { latest, atResponse, activeTimeouts, silentTimeouts, slowLeftMs }: Link,
+    isLeader: boolean,
+  ): boolean {
+    const silentMs = silentTimeouts * this.electionTimeoutMs;
+    if (slowLeftMs > 0) return silentMs <= pauseLimitMs.slow;
     const sentBytes = latest.sentBytes - atResponse.sentBytes;
     if (sentBytes + latest.deliveredBytes - atResponse.deliveredBytes < bulkBytes) return false;
     // What arrived in one timeout can be the last bytes of a leader that has stopped, and its successor must not wait.
     const hasBegun =
       activeTimeouts > 1 || (isLeader && (activeTimeouts > 0 || sentBytes >= longEntriesBytes));
-    return silentTimeouts * this.electionTimeoutMs <= (hasBegun ? pauseLimitMs : 0);
+    return silentMs <= (hasBegun ? pauseLimitMs.first : 0);
   }
 }

@@ -12,6 +12,7 @@ interface ChannelTarget {
   readonly scheme: 'http' | 'https';
   readonly authority: string;
   readonly receiveLimitBytes: number;
+  readonly onSlowLink?: () => void;
 }
 
 /**
@@ -22,7 +23,11 @@ export class DirectChannel {
   #connection: DirectConnection | undefined;
   #connecting: Promise<DirectConnection> | undefined;
   readonly #methods = new Map<string, CallTarget>();
-  readonly #link = new SlowLink(() => this.#connection?.watched, realClock);
+  readonly #link = new SlowLink(
+    () => this.#connection?.watched,
+    realClock,
+    () => this.target.onSlowLink?.(),
+  );
   #isClosed = false;
 
   constructor(

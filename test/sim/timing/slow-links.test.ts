@@ -43,6 +43,6 @@ describe(`links of 2 Mbit/s between replicas (seed ${seed})`, () => {
     put(leader, long).catch(() => undefined);
     await cluster.pass(1000);
     cluster.isolate(leader);
-    await cluster.until(() => (cluster.replica(follower).engine.leader?.replica ?? leader) !== leader, 1500);
+    await cluster.until(() => (cluster.replica(follower).engine.leader?.replica ?? leader) !== leader, 3500);
   });
 });
