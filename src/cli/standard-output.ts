@@ -26,6 +26,8 @@ export class StandardOutput {
       const costBytes = bytes.length + writeOverheadBytes;
       this.#pendingBytes += costBytes;
       process.stdout.write(bytes, (error) => this.#onWritten(costBytes, error));
+      // The callback comes in a later tick, when a watch may already wait for its next event.
+      this.failure ??= process.stdout.errored ?? undefined;
       return;
     }
     try {

@@ -243,6 +243,11 @@ describe('a command that meets a mishap', function () {
     expect(await row.isWhole!(world, variables.OUT)).to.equal(true);
   });
 
+  it('watch notices a closed output at its only event', async () => {
+    const row = { line: 'watch k/10000 --from-revision 2 @' };
+    expect((await start(row, shell('exec > >(:); wait $!; exec "$@"')).exited).exit).to.equal(0);
+  });
+
   const exporting = { line: 'export k/ @' };
 
   it('export: a disk that fills in the last line', async () => {
