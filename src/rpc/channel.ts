@@ -274,6 +274,7 @@ export function streamWith<Sent, Received>(
 ): OpenDuplex<Sent, Received> {
   return ({ onMessage, onEnd }) => {
     const { path, requestSerialize, responseDeserialize } = method;
+    const link = linkOf(channel);
     const stream = channel.makeBidiStreamRequest(path, requestSerialize, responseDeserialize, metadata);
     let isOpen = true;
     const close = (error: Error | undefined) => {
@@ -286,8 +287,11 @@ export function streamWith<Sent, Received>(
     stream.on('error', (error: ServiceError) => close(fromServiceError(error)));
     stream.on('end', () => close(undefined));
     return {
-      send: (message) => stream.write(message),
-      linkDelay: linkOf(channel),
+      send: (message) => {
+        link?.measure();
+        stream.write(message);
+      },
+      linkDelay: link,
       get pendingBytes() {
         return stream.writableLength;
       },

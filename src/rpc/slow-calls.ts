@@ -8,8 +8,17 @@ import type { Call } from './call.js';
 import { CallError } from './call-error.js';
 import { bulkBytes, type SlowLink } from './slow-link.js';
 
-/** The links between the replicas cannot be observed from here. A repeated write allows for this rate, because each copy adds to their load. */
 const slowestBytesPerMs = 32;
+
+/**
+ * The time that a repeated write gets for the links between the replicas, which cannot be observed from here. It grows quickly with the
+ * timeout, which has doubled after each failed attempt, because each copy adds to the load of those links.
+ */
+const relayMs = (bytes: number, timeoutMs: number): number =>
+  Math.min(bytes / slowestBytesPerMs, timeoutMs ** 2 / 1000);
+
+/** A retry goes to another replica, but probably over the same link. */
+let lastSlowLink: WeakRef<SlowLink> | undefined;
 
 const isRange = (request: unknown): boolean =>
   request instanceof Object && 'rangeEnd' in request && estimatedBytes(request.rangeEnd) > 0;
@@ -19,13 +28,18 @@ export const waitingForLink =
   async (request, options) => {
     const { transferLimitMs = 0, mayHaveExecuted, signal } = options;
     if (transferLimitMs <= options.timeoutMs || signal?.aborted === true) return call(request, options);
+    link.measure();
     const bytes = estimatedBytes(request);
-    if (bytes < bulkBytes && !isRange(request) && !link.wasSlow) {
+    const isSlow = link.wasSlow || (mayHaveExecuted === true && lastSlowLink?.deref()?.wasSlow === true);
+    if (bytes < bulkBytes && !isRange(request) && !isSlow) {
       // If the response turns out to be long, the next attempt knows that the link is slow.
       const watch = link.timer(options.timeoutMs, () => undefined);
-      return call(request, options).finally(() => watch.cancel());
+      return call(request, options).finally(() => {
+        watch.cancel();
+        if (link.wasSlow) lastSlowLink = new WeakRef(link);
+      });
     }
-    const timeoutMs = options.timeoutMs + (mayHaveExecuted === true ? bytes / slowestBytesPerMs : 0);
+    const timeoutMs = options.timeoutMs + (mayHaveExecuted === true ? relayMs(bytes, options.timeoutMs) : 0);
     const attempt = new Cancellation();
     const cancel = (): void => attempt.abort();
     let expiry: CallError | undefined;

@@ -55,6 +55,7 @@ export class DirectChannel {
   /** Calls a unary method. The timeout includes the time to connect, but no wait for a slow link. Rejects with `CallError`. */
   request(path: string, message: Buffer, timeoutMs: number): Promise<Buffer> {
     return new Promise((resolve, reject) => {
+      this.#link.measure();
       let response: Buffer | undefined;
       const timeout = this.#link.timer(timeoutMs, () => {
         const message = `no response within ${Math.round(timeoutMs)} ms`;
