@@ -8,8 +8,8 @@ part_shards := scenarios/shards/ api/shards/ state/shards/ sim/shards sim/group-
 part_durability := scenarios/durability/ compatibility/ backup/ storage/
 part_labs := scenarios/ sim/ contract/ engines/
 part_processes := processes/
-part_system := linux/ page/ interop/ differential/
-part_units := api/ bench/ check/ cli/ client/ conformance/ etcd-data/ examples/ fuzz/ gateway/ grpc-server/ mutants/ nodejs/ replica/ \
+part_system := linux/ page/ differential/
+part_units := api/ bench/ check/ cli/ client/ conformance/ etcd-data/ examples/ fuzz/ gateway/ grpc-server/ interop/ mutants/ nodejs/ replica/ \
   replicated-log/ rpc/ runtime/ server/ state/ status/ stress/ tls/ clients-page. package. selection. tidy.
 
 # `make apps`, `make deploy-test`, `make compat` and `make test-bench` run these.

@@ -1,5 +1,6 @@
 const leastGatherMs = 2;
 const gatherLimitMs = 32;
+const nearMs = 1;
 
 /** Of the writes of one replica, and likewise of its reads. */
 export const maxInflightBatches = 32;
@@ -16,6 +17,11 @@ export class BatchPace {
   get gatherMs(): number {
     const spreadMs = this.#shortestMs === Infinity ? 0 : this.#shortestMs / maxInflightBatches;
     return Math.max(leastGatherMs, this.#queuedMs, Math.min(spreadMs, gatherLimitMs));
+  }
+
+  /** The same for reads. They need no sync, so among near replicas an overlap would cost more time than it saves. */
+  get readGatherMs(): number {
+    return this.#shortestMs < nearMs ? gatherLimitMs : this.gatherMs;
   }
 
   /** Records the time from submitting a batch to applying it. */

@@ -55,7 +55,7 @@ const leaderlessElectionTimeouts = 5;
 const maxOpenNoOps = 16;
 
 /** No further batch leaves while this much is in flight, because heartbeats wait behind it on the same stream. */
-const maxInflightBytes = 4 * 1024 * 1024;
+const maxInflightBytes = 6 * 1024 * 1024;
 
 /** Leaders of earlier versions append only their own commands. */
 const acceptsSubmissions = (phase: Phase): boolean => phase.kind !== 'following' || phase.acceptsSubmissions;

@@ -145,7 +145,7 @@ export class ReadBarrier {
     const previous = this.#rounds.at(-1);
     if (previous === undefined) return true;
     if (this.#paceTimer !== undefined || this.#rounds.length >= maxInflightBatches) return false;
-    const waitMs = previous.startMs + this.#pace.gatherMs - clock.now();
+    const waitMs = previous.startMs + this.#pace.readGatherMs - clock.now();
     if (waitMs <= 0) return true;
     this.#paceTimer = clock.timer(waitMs, () => {
       this.#paceTimer = undefined;
