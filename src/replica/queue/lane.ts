@@ -25,7 +25,7 @@ const rejectedPart = 0.025;
 export interface Capacity {
   /** A request starts while those in progress cost less. */
   readonly limit: number;
-  /** Records a request that has succeeded. @param isFull whether others wait */
+  /** Records a request that has succeeded. @param isFull whether others have waited meanwhile */
   observe?(cost: number, tookMs: number, nowMs: number, isFull: boolean): void;
 }
 
@@ -99,6 +99,8 @@ export class Lane {
   #freeReserveCost: number;
   /** The moving average of the time from the start of a request to its end. */
   #usualMs = 0;
+  /** When a request last ended while others waited. */
+  #fullMs = -Infinity;
   #endedSinceCheck = 0;
   #timer: Timer | undefined;
 
@@ -155,7 +157,9 @@ export class Lane {
       const { clock, capacity } = this.#options;
       const nowMs = clock.now();
       this.#usualMs += (nowMs - startMs - this.#usualMs) / 4;
-      capacity.observe?.(cost, nowMs - startMs, nowMs, this.counts.waiting > 0);
+      // The first responses of a batch can empty the queue, while the rest of a burst waits in its paused client.
+      if (this.counts.waiting > 0) this.#fullMs = nowMs;
+      capacity.observe?.(cost, nowMs - startMs, nowMs, startMs <= this.#fullMs);
     }
     this.#startWaiting();
   }
