@@ -168,7 +168,7 @@ export class RetryLoop {
       const error = toCallError(cause);
       if (error.code === 'DEADLINE_EXCEEDED') this.#attemptTimeout.onTimeout(call.timeoutMs);
       this.#recordFailure(call, error);
-      const decision = retryDecision(error);
+      const decision = retryDecision(error, call.executed);
       if (!('executed' in decision)) {
         const failure = this.#finalFailure(decision, error, call);
         // A refusal also shows that the replica is available.

@@ -21,7 +21,11 @@ export type RetryableFailure = Extract<RetryDecision, { readonly executed: Execu
 
 export type FinalFailure = Exclude<RetryDecision, RetryableFailure>;
 
-export function retryDecision({ code, reason, retryAfterMs, leader }: CallError): RetryDecision {
+/** @param earlier the outcome of the earlier attempts of the call */
+export function retryDecision(
+  { code, reason, retryAfterMs, leader }: CallError,
+  earlier: Executed = 'no',
+): RetryDecision {
   switch (code) {
     case 'FAILED_PRECONDITION':
       if (reason === 'VALUE_LIMIT' || reason === 'NOT_TEXT' || reason === 'NOT_HERE')
@@ -49,9 +53,13 @@ export function retryDecision({ code, reason, retryAfterMs, leader }: CallError)
       return { kind: 'next-replica', executed: 'unknown' };
     case 'INVALID_ARGUMENT':
       return reason === 'SESSION_NEVER_ISSUED' ? { kind: 'session-expired' } : { kind: 'final' };
+    case 'NOT_FOUND':
+      // A write in doubt must stay with its group, which a relay with an older map does not know yet.
+      return reason === 'WRONG_CLUSTER' && earlier === 'unknown'
+        ? { kind: 'next-replica', executed: 'no' }
+        : { kind: 'final' };
     case 'UNAUTHENTICATED':
     case 'PERMISSION_DENIED':
-    case 'NOT_FOUND':
     case 'OUT_OF_RANGE':
     case 'UNIMPLEMENTED':
     case 'UNKNOWN':

@@ -35,6 +35,7 @@ const foundWithGroups = [
   ['paxos', 300, 'the copy of a lease exceeded the quota of its group', 3],
   ['paxos', 360, 'the same', 3],
   ['paxos', 33_780_828, 'a join whose client had given up ended a later drain', 3],
+  ['omnipaxos', 19_561_048, 'a relay that did not know the group of a session ended a write in doubt', 3],
 ] as const;
 
 describe('seeds that failed once', () => {
