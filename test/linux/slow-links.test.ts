@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { Clerk } from '../../src/index.js';
 import { itWhenExhaustive } from '../support/exhaustive.js';
-import { isExhaustive } from '../support/run-settings.js';
+import { hangLimitMs } from '../support/run-settings.js';
 import { routedReplicas, type RoutedReplicas } from './routed-replicas.js';
 
 const long = 'x'.repeat(500_000);
@@ -39,8 +39,8 @@ describe('links of 2 Mbit/s', () => {
     expect((await clerk.mirror({ prefix: 'many/' })).size).to.equal(100);
   });
 
-  for (const engine of isExhaustive ? ['omnipaxos', 'paxos'] : ['omnipaxos']) {
-    it(`let replicas of ${engine} agree on a long value`, async () => {
+  for (const engine of ['omnipaxos', 'paxos']) {
+    itWhenExhaustive(`let replicas of ${engine} agree on a long value`, async () => {
       await start(`--engine=${engine}`);
       for (const host of cluster.network.hosts) cluster.network.limitRate(host, '2mbit');
       // With paxos, a retry at another replica would compete with the first attempt for its slot.
@@ -48,7 +48,7 @@ describe('links of 2 Mbit/s', () => {
         endpoints: cluster.endpoints,
         attemptTimeoutMs: engine === 'paxos' ? 60_000 : 1000,
       });
-      await writer.append('key', long);
+      await writer.append('key', long, { timeoutMs: hangLimitMs });
       expect(await clerk.get('key')).to.have.length(long.length);
     });
 
