@@ -16,14 +16,17 @@ export const contentOf = async (client: EtcdClient, revision = 0) =>
   );
 
 /** Resolves with a time that the archive covers, and at which it has a revision. */
-export const archivedThrough = (directory: string, revision: number | bigint) => {
+export const archivedThrough = (directory: string, revision: number | bigint, cluster?: string) => {
   const sinceMs = Date.now();
   return until(`revision ${revision} is archived`, hangLimitMs, async () => {
     const spans = await Archive.open(directory).then(
       (archive) => archive.spans(),
       () => [],
     );
-    const { toMs = 0 } = spans.find(({ toRevision }) => toRevision >= revision)?.periods.at(-1) ?? {};
+    const { toMs = 0 } =
+      spans
+        .find(({ toRevision, clusterId }) => toRevision >= revision && clusterId === (cluster ?? clusterId))
+        ?.periods.at(-1) ?? {};
     return toMs > sinceMs ? toMs : undefined;
   });
 };

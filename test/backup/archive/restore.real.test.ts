@@ -276,7 +276,8 @@ describe('an archive of revisions', () => {
 
   it('has the revisions of all groups, also across a move', () =>
     Groups.with({ groups: 2, optionsOf: () => archiving() }, async (groups) => {
-      await archivedThrough(archive, 1);
+      // Until it joins, group 2 archives its own history in the same directory.
+      await archivedThrough(archive, 1, groups.replicas(1)[0]!.status().clusterId);
       await groups.allow('');
       await groups.join(2);
       const [client, revisions] = [etcdAt(groups)(2), new Array<number>()];
