@@ -101,7 +101,8 @@ function leaderStatus({ leadership, core, registry, lateness }: OmnipaxosPeer): 
   const isFollowing = leadership.kind === 'following';
   return {
     replica: isFollowing ? leadership.leader : registry.me,
-    ballot: isFollowing ? election.leader : leadership.ballot,
+    // A follower serves before the election notes its first leader at the end of a round.
+    ballot: isFollowing ? (election.leader ?? core.submissionBallot) : leadership.ballot,
     phase: phase.kind,
     lateHeartbeats: lateness.heartbeats,
     longestStallMs: lateness.longestStallMs,
