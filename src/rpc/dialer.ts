@@ -72,7 +72,8 @@ export class Dialer {
 
   /** Leads a socket that grpc-js opens to the address of the last connection. */
   readonly lookup: LookupFunction = (_host, { all }, callback) => {
-    const [address, family] = [this.#reached, isIP(this.#reached)];
+    const address = this.#reached;
+    const family = isIP(address);
     setImmediate(() => callback(null, all === true ? [{ address, family }] : address, family));
   };
 

@@ -28,7 +28,8 @@ export class HostNames {
   /** Takes as long as the resolver of the system does. */
   addressesOf(host: string): Addresses {
     const name = this.#names.get(host) ?? this.#add(host);
-    const [{ last }, nowMs] = [name, this.clock.now()];
+    const { last } = name;
+    const nowMs = this.clock.now();
     if (last !== undefined && nowMs < last.freshUntilMs) return last.addresses;
     name.running ??= this.#lookUp(host, name);
     return last !== undefined && nowMs < last.usableUntilMs ? last.addresses : name.running;

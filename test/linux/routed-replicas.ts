@@ -24,7 +24,11 @@ export async function routedReplicas(flags: readonly string[] = [], nameOf?: (ho
     await child.until('it serves', async () => (await status(host))?.serving === true);
   };
   return {
-    ...{ network, endpoints, processes, status, directory: directory.path },
+    network,
+    endpoints,
+    processes,
+    status,
+    directory: directory.path,
     start: (hosts = network.hosts) => Promise.all(hosts.map(start)),
     async remove() {
       for (const client of clients) client.close();

@@ -66,9 +66,11 @@ export class BusyLinks {
       const isSlow = isActive && link.activeTimeouts * this.electionTimeoutMs >= slowAfterMs;
       link.slowLeftMs = isSlow ? slowForMs : link.slowLeftMs - this.electionTimeoutMs;
       link.activeTimeouts += Number(isActive);
-      if (!owesHeartbeat(peer))
-        [link.atResponse, link.activeTimeouts, link.silentTimeouts] = [link.atRound, 0, 0];
-      else if (this.#isBusy(link, isLeader)) busy.push(peer);
+      if (!owesHeartbeat(peer)) {
+        link.atResponse = link.atRound;
+        link.activeTimeouts = 0;
+        link.silentTimeouts = 0;
+      } else if (this.#isBusy(link, isLeader)) busy.push(peer);
     }
     return busy;
   }

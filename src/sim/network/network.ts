@@ -110,7 +110,8 @@ export class Network {
 
   /** The counters at the sender's end of a link. Undefined unless both directions have a limited bandwidth and are open. */
   progressOf({ from, to }: DirectedLink): Progress | undefined {
-    const [outward, inward] = [this.#bandwidths.get(from)?.get(to), this.#bandwidths.get(to)?.get(from)];
+    const outward = this.#bandwidths.get(from)?.get(to);
+    const inward = this.#bandwidths.get(to)?.get(from);
     if (outward === undefined || inward === undefined || !this.isConnected(from, to)) return undefined;
     const deliveredBytes = inward.transmittedBytes(this.nowMs) + outward.transmittedBytes(this.nowMs);
     return { sentBytes: outward.queuedBytes, deliveredBytes };

@@ -132,7 +132,8 @@ function* stepsOfLeader(
   ballot: number,
   { slots, mistake }: Model,
 ): Generator<Step> {
-  const [me, { entries, votes, reports, adopted }] = [leaderOf(ballot), leaders[ballot]!];
+  const me = leaderOf(ballot);
+  const { entries, votes, reports, adopted } = leaders[ballot]!;
   if (entries.length < slots)
     yield (state) =>
       (state.replicas[me]!.memory = { ballot, entries: (state.leaders[ballot]!.entries += String(ballot)) });
