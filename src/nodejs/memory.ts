@@ -1,14 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { totalmem } from 'node:os';
-import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
-import { freeMemoryAbove, freeMemoryWhenIdle } from './memory-pressure.js';
-
-/** Of the usable heap. This makes 70 % of the memory of a container. */
-const pressureFactor = 1.4;
-/** The program and its fixed buffers can take this much, however small the heap is. */
-const leastPressureBytes = 192 * 2 ** 20;
-/** A collection without requests in progress makes V8 discard their optimized code, so a short pause in the load must not cause one. */
-const idlePeriodMs = 120_000;
+import { getHeapSpaceStatistics, getHeapStatistics } from 'node:v8';
 
 /** In a smaller container, the kernel can kill a replica under ordinary writes. */
 export const leastMemoryBytes = 256 * 2 ** 20;
@@ -50,18 +42,4 @@ export function spareAddressBytes(): number {
     // Only Linux has these files.
     return Infinity;
   }
-}
-
-/**
- * Lets the heap grow to four times its live data between full collections, which is the most that V8 would choose. It counts buffers
- * against that room, so with its own choice, large writes cause several full collections a second. The heap limit still applies.
- * A small heap only doubles, because it would otherwise always reach that limit, and leave a container no page cache.
- */
-export function spaceOutCollections(): void {
-  const isSmall = usableHeapBytes() < 2 ** 29;
-  const pressureBytes = Math.max(leastPressureBytes, pressureFactor * usableHeapBytes());
-  if (isSmall) freeMemoryAbove(Math.min(pressureBytes, (pressureFactor * memoryLimitBytes()) / 2));
-  freeMemoryWhenIdle(idlePeriodMs);
-  if (!process.execArgv.some((flag) => /^--heap.growing.percent/.test(flag)))
-    setFlagsFromString(`--heap-growing-percent=${isSmall ? 100 : 300}`);
 }

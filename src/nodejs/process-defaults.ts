@@ -1,7 +1,7 @@
 /** Replaces the defaults of Node.js that an operator would not expect of a server. Only programs call this, and never the library. */
 import { writeFileSync } from 'node:fs';
 
-const hasNodeFlag = (pattern: RegExp): boolean =>
+export const hasNodeFlag = (pattern: RegExp): boolean =>
   pattern.test([...process.execArgv, process.env['NODE_OPTIONS']].join(' '));
 
 /** Node.js undoes `nohup` as it starts, so the launcher reports it. */

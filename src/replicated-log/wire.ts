@@ -12,11 +12,14 @@ import type { SnapshotChunk } from './snapshot-chunks.js';
 
 const batchTags = tagsOf('synod.log.v1.Batch', { origin: 1, incarnation: 2, number: 3, commands: 4 });
 
-export const encodeBatch: (batch: Batch) => Uint8Array = Writer.encoder((writer, batch) => {
-  writer.number(batchTags.origin, batch.origin).text(batchTags.incarnation, batch.incarnation);
-  writer.number(batchTags.number, batch.number);
-  for (const command of batch.commands) writer.bytes(batchTags.commands, command);
-});
+export const encodeBatch: (batch: Batch) => Uint8Array = Writer.encoder(
+  (writer, batch) => {
+    writer.number(batchTags.origin, batch.origin).text(batchTags.incarnation, batch.incarnation);
+    writer.number(batchTags.number, batch.number);
+    for (const command of batch.commands) writer.bytes(batchTags.commands, command);
+  },
+  { isKept: true },
+);
 
 /** Decodes a batch without copies if its fields are those of `encodeBatch`, in the same order. */
 function readBatch(bytes: Uint8Array): BatchMessage | undefined {

@@ -283,14 +283,16 @@ export class Writer {
   /**
    * Returns a function that encodes a message into a buffer of its exact size. It has up to three parameters, because passing on a
    * rest parameter takes as long as writing a short message.
+   * @param isKept gives each message its own memory. A short one would otherwise keep a pool of 64 KiB that it shares with garbage
    */
   static encoder<A = void, B = void, C = void>(
     write: Write<A, B, C>,
+    { isKept = false } = {},
   ): (first: A, second: B, third: C) => Buffer {
     return (first, second, third) => {
       const writer = takeWriter();
       write(writer, first, second, third);
-      const target = Buffer.allocUnsafe(writer.#position);
+      const target = isKept ? Buffer.allocUnsafeSlow(writer.#position) : Buffer.allocUnsafe(writer.#position);
       writer.restart(target);
       write(writer, first, second, third);
       // A gap would expose the former content of the memory.

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { optimizeSooner } from '../../nodejs/compiler.js';
 import { abandonWork } from '../../nodejs/forced-exit.js';
-import { spaceOutCollections } from '../../nodejs/memory.js';
+import { manageMemory } from '../../nodejs/memory-policy.js';
 import type { Logger } from '../../runtime/logger.js';
 import { TableDamage } from '../../runtime/table.js';
 import { buildInfo } from '../../server/build-info.js';
@@ -102,7 +102,7 @@ async function runUntilStopped(
     return 'stopped';
   }
   // Node.js cannot use the code cache of its own modules once a flag has changed, so this follows the start.
-  spaceOutCollections();
+  manageMemory();
   optimizeSooner();
   const { server, notice, line, readiness } = started;
   systemd?.onListening(readiness);

@@ -69,7 +69,7 @@ export function openDatabase(
 }
 
 /** A path commits the parts of a batch that came before it. The file stays open until `close`, which is answered like a commit. */
-export type WriterRequest = Uint8Array | { readonly path: string } | 'close' | 'exit';
+export type WriterRequest = Uint8Array | { readonly path: string } | 'collect' | 'close' | 'exit';
 
 /** Null after a durable commit. A positive code is an errno, and a negative one is LMDB's own. */
 export type WriterResponse = { readonly code: number; readonly message: string } | null;

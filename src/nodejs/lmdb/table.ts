@@ -31,6 +31,9 @@ import { WriterThread } from './writer-thread.js';
 const pageLimitBytes = 256 * 1024;
 /** Any key would do, but no row has this one, so no value is copied. */
 const probeKey = '\0';
+const largeCommitBytes = 4 * 2 ** 20;
+/** The memory of a large commit is kept this long for the next one. */
+const keepsPagesMs = 20_000;
 const readsPerSample = 256;
 /** After this many reads without a page fault, the table counts as cached. */
 const warmReads = 4096;
@@ -109,6 +112,7 @@ class LmdbTable implements Table {
   /** The options of all reads. */
   #reading: { readonly transaction?: Transaction } = {};
   #isReopening = false;
+  #largeCommitMs = Infinity;
   #committed: Promise<unknown> = Promise.resolve();
   #closed: Promise<void> | undefined;
   #reads = 0;
@@ -253,7 +257,9 @@ class LmdbTable implements Table {
   async #attempt(batch: TableBatch): Promise<WriterResponse> {
     const before = this.#statistics;
     const neededBytes = reachBytes(allocatedBytes(before), before.pageSize, batch);
-    if (neededBytes > this.#mapping.bytes) await this.#reopen(neededBytes);
+    const shedsMemory = this.#endsLargeCommits(batch);
+    if (shedsMemory) this.#writer.dropParts();
+    if (shedsMemory || neededBytes > this.#mapping.bytes) await this.#reopen(neededBytes);
     this.#fallback = this.#mapping.database.useReadTransaction();
     let failure: WriterResponse;
     try {
@@ -272,6 +278,15 @@ class LmdbTable implements Table {
     }
     this.fileBytes = await extend(this.path, this.#statistics);
     return failure;
+  }
+
+  /** LMDB keeps the pages of its largest commit in memory until the file is closed. Returns true once when commits have become small. */
+  #endsLargeCommits(batch: TableBatch): boolean {
+    const nowMs = performance.now();
+    if (batch.bytes >= largeCommitBytes) this.#largeCommitMs = nowMs;
+    if (nowMs - this.#largeCommitMs < keepsPagesMs) return false;
+    this.#largeCommitMs = Infinity;
+    return true;
   }
 
   #endTransaction(): void {

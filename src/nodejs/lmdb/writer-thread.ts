@@ -4,7 +4,7 @@ import { Worker } from 'node:worker_threads';
 import { partLimitBytes, type TableBatch } from '../../runtime/table.js';
 import type { WriterRequest, WriterResponse } from './database.js';
 
-/** Enough for a usual commit. Shared parts stay until the worker exits, because the collector does not count their size. */
+/** Enough for a usual commit. Shared parts are reused, because the collector does not count their size. */
 const sharedPartLimit = 24;
 /** A complete file is closed, renamed and opened again within this time. */
 const spareMs = 5000;
@@ -62,6 +62,12 @@ export class WriterThread {
   recycle(batch: TableBatch): void {
     for (const { buffer } of batch.parts())
       if (buffer instanceof SharedArrayBuffer && this.#ownParts.has(buffer)) this.#freeParts.push(buffer);
+  }
+
+  /** Frees the parts that no batch uses. */
+  dropParts(): void {
+    this.#sharedCount -= this.#freeParts.splice(0).length;
+    this.#worker?.postMessage('collect' satisfies WriterRequest);
   }
 
   /** No commit may be running. The next one opens the file again. */

@@ -3,6 +3,7 @@ import { MessageChannel, parentPort } from 'node:worker_threads';
 import { bufferOf, dataViewOf } from '../../runtime/bytes.js';
 import { checksumBytes, forEachChange, partLimitBytes } from '../../runtime/table.js';
 import { crc32 } from '../../runtime/crc32.js';
+import { beginCollection } from '../collector.js';
 import { openDatabase, type Database, type WriterRequest, type WriterResponse } from './database.js';
 
 // This worker commits batches. The library's asynchronous writes would need all puts of a commit in one turn of the main thread.
@@ -95,6 +96,7 @@ async function closeFile(): Promise<void> {
 
 parentPort?.on('message', (request: WriterRequest) => {
   if (request === 'exit') parentPort?.close();
+  else if (request === 'collect') beginCollection(false);
   else if (request === 'close') void closeFile();
   else if (request instanceof Uint8Array) received.push(request);
   else parentPort?.postMessage(commitReceived(request.path));

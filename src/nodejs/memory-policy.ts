@@ -1,0 +1,140 @@
+/**
+ * With V8's defaults, most of the memory of a server is garbage. Room for garbage saves CPU time, which matters only while that is short.
+ * A server is therefore tight by default, and relaxes while its event loop is saturated:
+ *
+ * | | Tight | Relaxed |
+ * | --- | --- | --- |
+ * | A full collection begins | when heap and buffers have grown by a quarter | when the heap has grown fourfold |
+ * | The young generation | stays at about 8 MiB | grows to V8's limit |
+ * | Freed memory | returns to the system after each full collection | is kept for new buffers |
+ */
+import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString, type HeapSpaceInfo } from 'node:v8';
+import { keepFreedMemory, returnFreedMemory } from './allocator.js';
+import { beginCollection } from './collector.js';
+import { memoryLimitBytes, usableHeapBytes } from './memory.js';
+import { freeMemoryAbove } from './memory-pressure.js';
+import { hasNodeFlag } from './process-defaults.js';
+import { freeYoungBuffers } from './young-buffers.js';
+
+const mebibyte = 2 ** 20;
+
+const defaultCheckIntervalMs = 500;
+/** The share of a check interval that a saturated event loop works. */
+const saturatedUtilization = 0.5;
+/** A process that uses less of one CPU only seems saturated, because it waits for other processes. */
+const leastCpuShare = 0.3;
+/** A saturation relaxes the process for this many checks. */
+const relaxedChecks = 10;
+/**
+ * Shrinking the young generation makes V8 discard optimized code, so a short pause in the load must not cause that. It waits until the
+ * share of saturated checks, a moving average, is below this. That takes up to a minute.
+ */
+const calmShare = 0.05;
+const averagedChecks = 40;
+/** Enough for a collection of a usual heap, and for freeing its buffers. */
+const collectionChecks = 3;
+
+const garbageShare = 0.25;
+const leastGarbageBytes = 12 * mebibyte;
+/** A smaller young generation would move the objects of running requests to the old one. */
+const youngBytes = 6 * mebibyte;
+
+/** Below this limit, a heap that grows fourfold would always reach it, and leave a container no page cache. */
+const smallHeapBytes = 512 * mebibyte;
+/** Of the usable heap. This makes 70 % of the memory of a container. */
+const pressureFactor = 1.4;
+/** The program and its fixed buffers can take this much, however small the heap is. */
+const leastPressureBytes = 192 * mebibyte;
+
+const youngGeneration = (): HeapSpaceInfo | undefined =>
+  getHeapSpaceStatistics().find((space) => space.space_name === 'new_space');
+
+const youngGenerationBytes = (): number => youngGeneration()?.space_size ?? 0;
+
+/** The old generation, and all buffers. */
+function usedBytes(): number {
+  const statistics = getHeapStatistics();
+  return statistics.used_heap_size - (youngGeneration()?.space_used_size ?? 0) + statistics.external_memory;
+}
+
+class MemoryPolicy {
+  readonly #managesOld = !hasNodeFlag(/--heap.growing.percent/);
+  readonly #managesYoung = !hasNodeFlag(/--(m(ax|in).)?semi.space|--optimize.for.size/);
+  #utilization = performance.eventLoopUtilization();
+  #cpuUsage = process.cpuUsage();
+  #checksSinceSaturation = 0;
+  #saturatedShare = 0;
+  #youngGrowthFactor = 2;
+  /** What was in use after the last collection. */
+  #liveBytes = 0;
+  #checksUntilCollected = 0;
+
+  constructor(hasSmallHeap: boolean) {
+    if (this.#managesOld) setFlagsFromString(`--heap-growing-percent=${hasSmallHeap ? 100 : 300}`);
+  }
+
+  get isCollecting(): boolean {
+    return this.#checksUntilCollected > 0;
+  }
+
+  check(): void {
+    const isSaturated = this.#wasSaturated();
+    this.#checksSinceSaturation = isSaturated ? 0 : this.#checksSinceSaturation + 1;
+    this.#saturatedShare += (Number(isSaturated) - this.#saturatedShare) / averagedChecks;
+    const isRelaxed = this.#checksSinceSaturation < relaxedChecks;
+    this.#limitYoungGeneration(isRelaxed && this.#saturatedShare >= calmShare);
+    if (this.isCollecting) this.#awaitCollection();
+    else if (!isRelaxed && this.#managesOld) this.#collectIfDue();
+  }
+
+  /** Measures the time since the last call. */
+  #wasSaturated(): boolean {
+    const { active, idle, utilization } = performance.eventLoopUtilization(this.#utilization);
+    const { user, system } = process.cpuUsage(this.#cpuUsage);
+    this.#utilization = performance.eventLoopUtilization();
+    this.#cpuUsage = process.cpuUsage();
+    return utilization > saturatedUtilization && (user + system) / 1000 > leastCpuShare * (active + idle);
+  }
+
+  #limitYoungGeneration(mayGrow: boolean): void {
+    const factor = mayGrow || youngGenerationBytes() < youngBytes ? 2 : 1;
+    if (!this.#managesYoung || factor === this.#youngGrowthFactor) return;
+    this.#youngGrowthFactor = factor;
+    setFlagsFromString(`--semi-space-growth-factor=${factor}`);
+  }
+
+  #collectIfDue(): void {
+    const bytes = usedBytes();
+    this.#liveBytes = Math.min(this.#liveBytes, bytes);
+    const isDue = bytes - this.#liveBytes > Math.max(leastGarbageBytes, garbageShare * this.#liveBytes);
+    const shrinks =
+      this.#managesYoung && this.#saturatedShare < calmShare && youngGenerationBytes() > 3 * youngBytes;
+    if (!isDue && !shrinks) return;
+    this.#checksUntilCollected = collectionChecks;
+    beginCollection(shrinks);
+  }
+
+  #awaitCollection(): void {
+    this.#checksUntilCollected -= 1;
+    if (this.isCollecting) return;
+    this.#liveBytes = usedBytes();
+    returnFreedMemory();
+  }
+}
+
+let isManaged = false;
+
+/** Adapts the garbage collection of this process to its load, from now on. Each setting yields to a flag of the user. */
+export function manageMemory(checkIntervalMs = defaultCheckIntervalMs): void {
+  // A server starts again in the same process after damage to its state file.
+  if (isManaged) return;
+  isManaged = true;
+  const hasSmallHeap = usableHeapBytes() < smallHeapBytes;
+  const pressureBytes = Math.max(leastPressureBytes, pressureFactor * usableHeapBytes());
+  if (hasSmallHeap) freeMemoryAbove(Math.min(pressureBytes, (pressureFactor * memoryLimitBytes()) / 2));
+  const policy = new MemoryPolicy(hasSmallHeap);
+  freeYoungBuffers(() => {
+    if (!hasSmallHeap && !policy.isCollecting) keepFreedMemory();
+  });
+  setInterval(() => policy.check(), checkIntervalMs).unref();
+}
