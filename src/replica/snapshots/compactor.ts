@@ -33,6 +33,8 @@ export const maxOverrun = 4;
 const holdMs = 30_000;
 /** Between commits that only delete compacted records, or convert the file. */
 const sweepIntervalMs = 1000;
+/** Large commits save CPU time, and small ones memory. Writes that fill no large one within this time leave CPU time to spare. */
+const earlyCommitMs = 4000;
 
 export interface CompactorStorage {
   readonly log: WriteAheadLog;
@@ -79,7 +81,7 @@ export class LogCompactor {
   #closed = false;
   #lacksSpace = false;
   #holdsExpireMs = 0;
-  #nextSweepMs = 0;
+  #committedMs = -Infinity;
   #checkedSlot: Slot | undefined;
   #idleChecks = 0;
   #work: Promise<void> = Promise.resolve();
@@ -224,10 +226,12 @@ export class LogCompactor {
       grownSlots > limits.slots ||
       (grownSlots > 0 &&
         storage.log.bytesAppended - this.#loggedBytes > Math.max(limits.bytes, keeper.restBytes));
-    const isUpkeepDue = keeper.needsUpkeep && clock.now() >= this.#nextSweepMs;
-    if (!keeper.isDue && !isLogLong && !isUpkeepDue && !this.#isWanted) return true;
+    const pausedMs = clock.now() - this.#committedMs;
+    const isUpkeepDue = keeper.needsUpkeep && pausedMs >= sweepIntervalMs;
+    const isEarlyDue = keeper.isWorthCommitting && pausedMs >= earlyCommitMs;
+    if (!keeper.isDue && !isLogLong && !isUpkeepDue && !isEarlyDue && !this.#isWanted) return true;
     if (!(await this.#save(storage, log.applied, () => keeper.commit()))) return false;
-    this.#nextSweepMs = clock.now() + sweepIntervalMs;
+    this.#committedMs = clock.now();
     if (isInMemory)
       logger.info('state-file-created', 'moved the state from memory to a file', { through: this.#covered });
     await keeper.exclusively(async () => {

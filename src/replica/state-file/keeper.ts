@@ -17,6 +17,8 @@ import { StateWriter, type WriterOptions } from './writer.js';
 /** Applying pauses when this many commits' worth of changes wait in memory. */
 const congestionFactor = 4;
 const leastCommitChanges = 16_384;
+/** Of the memory for the state. */
+const earlyCommitShare = 1 / 16;
 /** Each read looks at all deferred deletions. From half this number on, commits follow each other without a pause. */
 const deletionsLimit = 16;
 
@@ -65,6 +67,12 @@ export class StateKeeper {
         this.#waitingChanges() >= this.#commitChanges() ||
         2 * this.#deletionCount() >= deletionsLimit)
     );
+  }
+
+  /** Whether a commit that is not due would free notably more memory than it rewrites. */
+  get isWorthCommitting(): boolean {
+    const leastBytes = Math.max(earlyCommitShare * this.options.memoryBytes, 2 * this.restBytes);
+    return (this.#backend?.unstored?.bytes ?? 0) >= leastBytes;
   }
 
   /** See `Backend.needsUpkeep`. */

@@ -122,6 +122,26 @@ describe('the log compactor', () => {
     expect(compactor.isCongested()).to.equal(false);
   });
 
+  it('commits few changes every 4 s, so that they do not stay in memory', async () => {
+    let commits = 0;
+    const keeper = {
+      isInCharge: true,
+      isWorthCommitting: true,
+      options: { state: { versions: { backend: { table: {}, expireHolds: () => undefined } } }, files: {} },
+      commit: () => Promise.resolve(void (commits += 1)),
+      exclusively: () => Promise.resolve(),
+    };
+    await fixture.open({ keeper });
+    fixture.apply(1);
+    await fixture.run(1500);
+    expect(commits).to.equal(1);
+    await fixture.run(4000);
+    expect(commits).to.equal(2);
+    keeper.isWorthCommitting = false;
+    await fixture.run(20_000);
+    expect(commits).to.equal(2);
+  });
+
   describe('writes a snapshot', () => {
     it('when the log since the last one exceeds the byte limit', async () => {
       await fixture.open();

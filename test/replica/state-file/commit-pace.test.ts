@@ -37,6 +37,14 @@ describe('commits of small keys', () => {
     expect([keeper.isDue, keeper.isCongested]).to.deep.equal([true, false]);
   });
 
+  it('are worth their cost early once they free 2 MiB', async () => {
+    const { keeper, put } = await slowState();
+    put(1, 2 ** 20);
+    expect(keeper.isWorthCommitting).to.equal(false);
+    put(1, 2 ** 20);
+    expect([keeper.isWorthCommitting, keeper.isDue]).to.deep.equal([true, false]);
+  });
+
   it('slow down the changes that outrun them, up to a limit', async () => {
     const { keeper, put, time, release } = await slowState();
     put(1000);
