@@ -53,12 +53,12 @@ export function oneTask<Request, Known = never>(
   codec: Decoders<Request, Known>,
   traits: Traits,
   tasks: TaskRunner,
-  taskOf: (request: Request | Known) => Task<Reply>,
+  taskOf: (request: Request | Known, call: Call) => Task<Reply>,
 ): Method {
   const detour = tasks.groups?.detours.call;
   return methodOf(codec, traits, {
     kind: 'unary',
-    handle: (request, call) => tasks.run(taskOf(request), call, detour),
+    handle: (request, call) => tasks.run(taskOf(request, call), call, detour),
   });
 }
 

@@ -449,39 +449,40 @@ export class GrpcCall extends MessageStream implements ServerCall, FlowControl {
   private replyInParts(message: MessageInParts, trailers: readonly MetadataEntry[] = []): void {
     const { length, parts } = message;
     const iterator = parts[Symbol.iterator]();
-    let turnBytes = 0;
-    const sendNext = () => {
-      if (this.isFinished) return;
-      if (turnBytes >= partsPerTurnBytes) {
-        turnBytes = 0;
-        setImmediate(sendNext);
-        return;
-      }
+    const sendNext = (): void => {
       try {
-        const part = iterator.next();
-        if (part.done !== true) {
+        for (let turnBytes = 0; turnBytes < partsPerTurnBytes;) {
+          if (this.isFinished || this.awaitsData(sendNext)) return;
+          const part = iterator.next();
+          if (part.done === true) {
+            this.isWithinMessage = false;
+            this.end({ code: statusCode.ok, metadata: trailers });
+            return;
+          }
+          if (part.value.length === 0) {
+            if (message.arrival === undefined) break;
+            void message.arrival.then(sendNext);
+            return;
+          }
           turnBytes += part.value.length;
-          if (part.value.length > 0) this.queueData(part.value, sendNext);
-          else if (message.arrival === undefined) setImmediate(sendNext);
-          else void message.arrival.then(sendNext);
-          return;
+          this.queueData(part.value);
         }
-        this.isWithinMessage = false;
-        this.end({ code: statusCode.ok, metadata: trailers });
+        setImmediate(sendNext);
       } catch (error) {
         this.reset(errorCode.internalError);
         this.options.onHandlerError(error, this.path);
       }
     };
-    this.beginMessage(length, sendNext);
+    this.beginMessage(length);
+    sendNext();
   }
 
-  private beginMessage(length: number, onSent?: () => void): void {
+  private beginMessage(length: number): void {
     const prefix = Buffer.alloc(messagePrefixBytes);
     writeUint32(prefix, 1, length);
     this.sendMetadata([]);
     this.isWithinMessage = true;
-    this.queueData(prefix, onSent);
+    this.queueData(prefix);
   }
 
   private writeBlock(buffer: Buffer, offset: number, block: Buffer, flags: number): number {

@@ -34,7 +34,7 @@ export interface StreamHost {
 interface QueuedData {
   readonly bytes: Uint8Array;
   offset: number;
-  readonly onSent: (() => void) | undefined;
+  onSent: (() => void) | undefined;
 }
 
 /** A stream sends this much before the next waiting stream has its turn. */
@@ -141,6 +141,13 @@ export abstract class Stream implements QueuedStream {
     this.queue.push({ bytes, offset: 0, onSent });
     this.host.sendQueue.count(bytes.length);
     this.host.sendQueue.schedule(this);
+  }
+
+  /** Returns false if all data has been sent. Otherwise `onSent` replaces the callback of the last data. */
+  protected awaitsData(onSent: () => void): boolean {
+    const last = this.queue?.at(-1);
+    if (last !== undefined) last.onSent = onSent;
+    return last !== undefined;
   }
 
   protected get isHeldBack(): boolean {

@@ -11,9 +11,9 @@ export const apiMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'api/method.js',
-        find: 'tasks.run(taskOf(request), call, detour)',
+        find: 'tasks.run(taskOf(request, call), call, detour)',
         replace:
-          "{ const task = taskOf(request); const done = tasks.run(task, call, detour); return codec.path.endsWith('/Put') && 'compares' in request ? Promise.race([done, task.respond({ revision: 1 })]) : done; }",
+          "{ const task = taskOf(request, call); const done = tasks.run(task, call, detour); return codec.path.endsWith('/Put') && 'compares' in request ? Promise.race([done, task.respond({ revision: 1 })]) : done; }",
       },
     ],
   },

@@ -21,6 +21,7 @@ import {
 } from '../../state/mvcc/transaction.js';
 import { liveBytesOf, valueBytesOf, type Version } from '../../state/mvcc/version.js';
 import type { ReadView } from '../../state/read-view.js';
+import type { Reply } from '../call/context.js';
 import { changeTask, noRanges, unchanged, type ReadTask, type Task } from '../call/task.js';
 import { checkDuplicates } from './duplicate-keys.js';
 import { outcomeUnknown, requestErrors } from './errors.js';
@@ -102,8 +103,11 @@ export class KeyValueApi {
     });
   }
 
-  /** As `range`, for a request that has only a key. */
-  get(key: string): ReadTask<Encoded> {
+  /**
+   * As `range`, for a request that has only a key. A long value is read when its client can take it.
+   * @param isPassedOn another group fetches the response, and needs its length before it is encoded
+   */
+  get(key: string, isPassedOn = false): ReadTask<Reply> {
     return {
       kind: 'read',
       ranges: [oneKey(key)],
@@ -112,9 +116,11 @@ export class KeyValueApi {
       isRange: true,
       respond: (view, revision) => {
         const version = view.get(key, revision);
-        if (version !== undefined && valueBytesOf(version) > copiedValueLimitBytes)
-          return this.range(requestFor(oneKey(key))).respond(view, revision);
-        return encodeKey(this.#headers.encodedAt(revision), version);
+        const header = this.#headers.encodedAt(revision);
+        if (version === undefined || valueBytesOf(version) <= copiedValueLimitBytes)
+          return encodeKey(header, version);
+        if (isPassedOn) return this.range(requestFor(oneKey(key))).respond(view, revision);
+        return view.runningRead().later(() => encodeKey(header, version));
       },
     };
   }

@@ -89,8 +89,8 @@ function keyMethods({ tasks, keyValues: kv }: EtcdServices, traits: Traits): Met
   const readTransaction = (message: Buffer): Transaction | undefined =>
     readTransactionRequest(message, replica.requestLimits.operations);
   return [
-    oneTask({ ...keyValues.range, readKnown: readKeyRequest }, traits, tasks, (request) =>
-      'onlyKey' in request ? kv.get(request.onlyKey) : kv.range(request),
+    oneTask({ ...keyValues.range, readKnown: readKeyRequest }, traits, tasks, (request, call) =>
+      'onlyKey' in request ? kv.get(request.onlyKey, call.isPassedOn) : kv.range(request),
     ),
     responseStream({ ...keyValues.rangeStream, ...encoded }, traits, (request, call) =>
       kv.rangeStream(request, (task) => tasks.run(task, call, tasks.groups?.detours.range)),

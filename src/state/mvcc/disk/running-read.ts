@@ -49,6 +49,15 @@ export class RunningRead {
     return this.during(work).finally(() => this.end());
   }
 
+  /** Lasts until the returned function has done its work. */
+  later<Value>(work: () => Value): () => Value {
+    this.renew();
+    return () => {
+      this.end();
+      return work();
+    };
+  }
+
   /** Passes on the parts of a result, and ends with them. */
   *sending<Part>(parts: Iterable<Part>): Generator<Part> {
     try {
