@@ -78,12 +78,16 @@ describe('the memory of a server', function () {
         count += list.getEntries().filter(({ detail }) => detail.kind === constants.NODE_PERFORMANCE_GC_MAJOR).length;
       }).observe({ entryTypes: ['gc'] });
       freeYoungBuffers(() => undefined);
-      for (let round = 0; round < 700; round += 1) await sleep(3, Buffer.allocUnsafeSlow(2 ** 20).length);
+      const kept = [];
+      for (let round = 0; round < 1400; round += 1) {
+        kept[round >> 6] = Buffer.allocUnsafeSlow(2 ** 20);
+        await sleep(3);
+      }
       console.log(String(count));
     `,
       ['--no-memory-reducer'],
     );
-    expect(fullCollections).to.be.below(5);
+    expect(fullCollections).to.be.below(6);
   });
 
   it('keeps the flags of V8 as a user has set them', async () => {
