@@ -10,7 +10,7 @@ const growthLimitBytes = 8 * 2 ** 20;
 /** With less growth than this, each check comes twice as late as the one before. */
 const busyGrowthBytes = 2 ** 20;
 const shortestIntervalMs = 10;
-const longestIntervalMs = 320;
+const longestIntervalMs = 100;
 
 /** From now on, collects the young generation whenever buffers have grown by 8 MiB. */
 export function freeYoungBuffers(beforeCollection: () => void): void {
@@ -19,8 +19,8 @@ export function freeYoungBuffers(beforeCollection: () => void): void {
   let intervalMs = longestIntervalMs;
   const check = (): void => {
     const bytes = getHeapStatistics().external_memory;
-    intervalMs = bytes - lastBytes < busyGrowthBytes ? 2 * intervalMs : intervalMs / 4;
-    intervalMs = Math.max(shortestIntervalMs, Math.min(intervalMs, longestIntervalMs));
+    const isBusy = bytes - lastBytes >= busyGrowthBytes;
+    intervalMs = isBusy ? shortestIntervalMs : Math.min(2 * intervalMs, longestIntervalMs);
     lastBytes = bytes;
     lowestBytes = Math.min(lowestBytes, bytes);
     if (bytes >= lowestBytes + growthLimitBytes) {

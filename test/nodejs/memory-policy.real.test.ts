@@ -80,6 +80,8 @@ describe('the memory of a server', function () {
       freeYoungBuffers(() => undefined);
       const kept = [];
       for (let round = 0; round < 1400; round += 1) {
+        // A new heap needs some collections to find its size.
+        if (round === 300) count = 0;
         kept[round >> 6] = Buffer.allocUnsafeSlow(2 ** 20);
         await sleep(3);
       }
@@ -87,7 +89,7 @@ describe('the memory of a server', function () {
     `,
       ['--no-memory-reducer'],
     );
-    expect(fullCollections).to.be.below(6);
+    expect(fullCollections).to.be.below(3);
   });
 
   it('keeps the flags of V8 as a user has set them', async () => {
