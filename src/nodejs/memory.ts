@@ -1,12 +1,14 @@
 import { readFileSync } from 'node:fs';
 import { totalmem } from 'node:os';
 import { getHeapSpaceStatistics, getHeapStatistics } from 'node:v8';
+import { cgroupLimitBytes } from './cgroup.js';
 
 /** In a smaller container, the kernel can kill a replica under ordinary writes. */
 export const leastMemoryBytes = 256 * 2 ** 20;
 
 /** The memory of the machine or container. */
-export const memoryLimitBytes = (): number => Math.min(totalmem(), process.constrainedMemory() || Infinity);
+export const memoryLimitBytes = (): number =>
+  Math.min(totalmem(), process.constrainedMemory() || Infinity, cgroupLimitBytes());
 
 /** V8 reports its limit with the young generation, which holds no lasting data and can be larger than a small old one. */
 function oldSpaceFlagBytes(): number {
