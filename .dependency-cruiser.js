@@ -7,7 +7,7 @@ const layers = {
   'replicated-log': ['runtime'],
   storage: ['replicated-log', 'runtime'],
   nodejs: ['storage', 'runtime'],
-  'grpc-server': [],
+  'grpc-server': ['runtime'],
   tls: ['runtime'],
   rpc: ['grpc-server', 'tls', 'nodejs', 'replicated-log', 'runtime'],
   'state/mvcc': ['runtime'],

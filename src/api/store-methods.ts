@@ -1,4 +1,5 @@
 import type { ServiceBackend } from '../replica/service-backend.js';
+import { ampleMemory } from '../runtime/memory-plan.js';
 import type { AccessControl } from './access/access-control.js';
 import { importMethod } from './admin/import.js';
 import { BackupTurns } from './admin/backup-turns.js';
@@ -64,33 +65,34 @@ export function storeMethods({
   operations,
   connectToGroup,
 }: StoreMethodsOptions): StoreMethods {
+  const { memoryPlan = ampleMemory } = replica;
   const router =
     etcd &&
     replica.group &&
     connectToGroup &&
-    new Router(
-      replica.group,
-      connectToGroup,
-      new CopyMemory(Math.floor(replica.view().copyMemory().limitBytes), etcd.clock),
-    );
+    new Router(replica.group, connectToGroup, new CopyMemory(memoryPlan, etcd.clock));
   const queries = router && new GroupQueries(router, (query, signal) => execute(query, signal));
   const groups = queries && new LinkedGroups(replica, queries);
   const tasks = taskRunner(replica, groups);
   const methods = [
     ...keyValueMethods(replica, tasks, operations),
-    ...adminMethods(replica, etcd && new BackupTurns(etcd.clock)),
+    ...adminMethods(replica, etcd && new BackupTurns(etcd.clock, memoryPlan)),
   ];
   if (etcd === undefined) return { methods, peerMethods: [], watches: undefined };
 
   const { clock, random } = etcd;
-  const watchSettings = { ...defaultWatchSettings, ...etcd.watches };
+  const watchSettings = {
+    ...defaultWatchSettings,
+    inHeapLimitBytes: memoryPlan.bytesFor('watchedChanges'),
+    ...etcd.watches,
+  };
   const routedFeed = queries && new RoutedFeed(queries, replica, clock, watchSettings);
   const watches = new WatchApi(replica, clock, watchSettings, routedFeed);
   const { feed } = watches;
   const services: EtcdServices = {
     tasks,
     watches,
-    keyValues: new KeyValueApi(replica, clock),
+    keyValues: new KeyValueApi(replica, clock, memoryPlan),
     leases: groups
       ? new SpreadLeases(groups.leases, replica, tasks, clock, random)
       : new LeaseApi(replica, tasks, clock, random),

@@ -12,14 +12,14 @@ import type {
 import type { HttpExchange } from '../grpc-server/http-exchange.js';
 import { isLastPart, type MessagePart } from '../grpc-server/message-parts.js';
 import { statusCode } from '../grpc-server/status-code.js';
+import type { EvictingPool } from '../runtime/evicting-pool.js';
 import { endWithError, jsonType } from './errors.js';
-import type { HeldBytes } from './held-bytes.js';
 import { FieldConverter, responseToJson } from './json-responses.js';
 
 export interface GatewayCallOptions {
   readonly method: DescMethod;
   readonly metadata: RequestMetadata;
-  readonly unreadResponses: HeldBytes;
+  readonly unreadResponses: EvictingPool<HttpExchange>;
   readonly onFailure: (error: unknown) => void;
   /** Called once, with the gRPC status code. */
   readonly onEnded: (code: number) => void;
@@ -28,11 +28,13 @@ export interface GatewayCallOptions {
 const noBytes: Buffer = Buffer.alloc(0);
 
 const alwaysGatheredBytes = 4 * 1024 * 1024;
-const gatheredLimitBytes = 32 * 1024 * 1024;
+/** Of the memory for unread responses. */
+const gatheredFraction = 1 / 4;
 
 /** Whether a message that arrives in parts can still be written as one chunk. A long one shares a limit with all unread responses. */
-const mayGather = ({ messageBytes, offset }: MessagePart, unreadBytes: number): boolean =>
-  messageBytes <= alwaysGatheredBytes || unreadBytes + messageBytes - offset < gatheredLimitBytes;
+const mayGather = ({ messageBytes, offset }: MessagePart, unread: EvictingPool<HttpExchange>): boolean =>
+  messageBytes <= alwaysGatheredBytes ||
+  unread.usedBytes + messageBytes - offset < gatheredFraction * unread.limitBytes;
 
 /** A line whose message arrives in parts. */
 interface OpenLine {
@@ -216,7 +218,7 @@ export class GatewayCall implements ServerCall, FlowControl {
     if (isLastPart(part)) {
       line.gathered.push(Buffer.from(`${line.converter.finish()}}\n`));
       this.#line = undefined;
-    } else if (!line.isPartlyWritten && mayGather(part, unreadResponses.totalBytes)) {
+    } else if (!line.isPartlyWritten && mayGather(part, unreadResponses)) {
       line.gatheredBytes += json.length;
       unreadResponses.set(this.exchange, line.gatheredBytes);
       return;

@@ -11,10 +11,11 @@ import { CallError, toCallError } from '../rpc/call-error.js';
 import { receiveLimitBytes } from '../rpc/channel.js';
 import type { Clock } from '../runtime/clock.js';
 import { errorMessage } from '../runtime/errors.js';
+import { EvictingPool } from '../runtime/evicting-pool.js';
+import type { MemoryPlan } from '../runtime/memory-plan.js';
 import { BodyTurns } from './body-turns.js';
 import { GatewayCall } from './call.js';
 import { endWithError } from './errors.js';
-import { HeldBytes } from './held-bytes.js';
 import { ObjectSplitter, requestFromJson } from './json-requests.js';
 
 export interface GatewayOptions {
@@ -24,6 +25,7 @@ export interface GatewayOptions {
   readonly descriptors: Uint8Array;
   readonly access: AccessControl | undefined;
   readonly clock: Clock;
+  readonly memoryPlan: MemoryPlan;
   readonly onFailure: (error: unknown) => void;
 }
 
@@ -34,7 +36,6 @@ const shortRequestBytes = 2048;
 const catchUpLimitMs = 5000;
 /** Base64 and field names make JSON longer than protobuf. */
 const jsonGrowth = 2;
-const heldLimitBytes = 128 * 1024 * 1024;
 const metadataPrefix = 'grpc-metadata-';
 
 const metadataOf = ({ request }: HttpExchange): RequestMetadata =>
@@ -60,17 +61,23 @@ function refusalOf({ request }: HttpExchange, timeout: string | undefined): Call
   return undefined;
 }
 
+/** With a raised `--max-request-bytes`, one message can be larger than the pool of a small heap. */
+const poolOf = (limitBytes: number): EvictingPool<HttpExchange> =>
+  new EvictingPool(limitBytes, (exchange) => exchange.abort(), limitBytes / 2);
+
 /** Serves the etcd API as JSON over HTTP. */
 export class Gateway implements HttpApi {
   readonly prefixes = prefixes;
-  readonly #incompleteRequests = new HeldBytes(heldLimitBytes);
-  readonly #unreadResponses = new HeldBytes(heldLimitBytes);
+  readonly #incompleteRequests: EvictingPool<HttpExchange>;
+  readonly #unreadResponses: EvictingPool<HttpExchange>;
   readonly #turns: BodyTurns;
   /** Built at the first request, because most replicas never get one. */
   #routes: ReadonlyMap<string, DescMethod> | undefined;
 
   constructor(private readonly options: GatewayOptions) {
     this.#turns = new BodyTurns(options.clock);
+    this.#incompleteRequests = poolOf(options.memoryPlan.bytesFor('gatewayRequests'));
+    this.#unreadResponses = poolOf(options.memoryPlan.bytesFor('gatewayResponses'));
   }
 
   serve(exchange: HttpExchange): void {

@@ -1,4 +1,5 @@
 import type { Duplex } from 'node:stream';
+import type { EvictingPool } from '../runtime/evicting-pool.js';
 import type { Deadline, Deadlines } from './deadlines.js';
 import type {
   CallStatus,
@@ -22,7 +23,6 @@ import {
   writeUint32,
 } from './frames.js';
 import { HeldData } from './held-data.js';
-import type { HeldRequests } from './held-requests.js';
 import { encodeFields } from './hpack.js';
 import { isLastPart, type MessagePart } from './message-parts.js';
 import { CallError, MessageReader, messagePrefixBytes, type Encoding } from './message-reader.js';
@@ -48,7 +48,8 @@ export interface CallHead {
 
 export interface CallOptions {
   readonly deadlines: Deadlines;
-  readonly heldRequests: HeldRequests;
+  /** The incomplete and paused requests of all connections. */
+  readonly heldRequests: EvictingPool<GrpcCall>;
   readonly receiveLimitBytes: number;
   /** Called with what a handler throws. */
   readonly onHandlerError: (error: unknown, path: string) => void;

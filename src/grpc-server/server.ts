@@ -1,11 +1,12 @@
 import type { Duplex } from 'node:stream';
+import { EvictingPool } from '../runtime/evicting-pool.js';
+import { ampleMemory } from '../runtime/memory-plan.js';
 import type { CallStatus, InjectFault, MethodHandler } from './call.js';
 import { Connection, type ConnectionLimits } from './connection.js';
 import { Deadlines } from './deadlines.js';
 import { withFault } from './fault.js';
 import { maxStreamId } from './frames.js';
 import { GrpcCall, type CallHead, type CallOptions } from './grpc-call.js';
-import { HeldRequests } from './held-requests.js';
 import { Http2Exchange, isPathOf, type HttpApi } from './http-exchange.js';
 import type { HttpRequest } from './http-request.js';
 import { forbidding, type AcceptHttp1 } from './http1.js';
@@ -36,12 +37,23 @@ export interface GrpcServerOptions extends Partial<ConnectionLimits> {
   readonly onSlowRequest?: (path: string) => void;
 }
 
+/** The limits for all connections together. */
+export type ServerPools = Pick<
+  GrpcServerOptions,
+  'maxTotalCallBytes' | 'maxBacklogBytes' | 'maxTotalRequestBytes'
+>;
+
 /** What a connection can be restricted to. `http` stands for all requests that are not gRPC. */
 export type Traffic = 'grpc' | 'http';
 
 const onlyServes: Record<Traffic, CallStatus> = {
   grpc: { code: statusCode.unimplemented, message: 'this address serves only gRPC' },
   http: { code: statusCode.unimplemented, message: 'this address serves only HTTP, not gRPC' },
+};
+
+const evicted: CallStatus = {
+  code: statusCode.resourceExhausted,
+  message: 'too much incomplete request data at this server',
 };
 
 const mebibyte = 1024 * 1024;
@@ -81,11 +93,16 @@ export class GrpcServer {
 
   constructor(private readonly options: GrpcServerOptions) {
     this.limits = { ...defaultLimits, ...options };
-    this.callMemory = { bytes: 0, limitBytes: options.maxTotalCallBytes ?? 256 * mebibyte };
-    this.backlog = new Backlog(options.maxBacklogBytes ?? 256 * mebibyte);
+    const {
+      maxTotalCallBytes = ampleMemory.bytesFor('openCalls'),
+      maxBacklogBytes = ampleMemory.bytesFor('unreadResponses'),
+      maxTotalRequestBytes = ampleMemory.bytesFor('incompleteRequests'),
+    } = options;
+    this.callMemory = { bytes: 0, limitBytes: maxTotalCallBytes };
+    this.backlog = new Backlog(maxBacklogBytes);
     this.callOptions = {
       deadlines: new Deadlines(),
-      heldRequests: new HeldRequests(options.maxTotalRequestBytes ?? 256 * mebibyte),
+      heldRequests: new EvictingPool(maxTotalRequestBytes, (call) => call.cancel(evicted)),
       receiveLimitBytes: options.receiveLimitBytes,
       onSlowRequest: options.onSlowRequest,
       onHandlerError: (error, path) => options.onHandlerError?.(error, path),

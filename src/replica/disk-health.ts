@@ -9,12 +9,12 @@ import type { ReplicaId } from '../replicated-log/ids.js';
 import { includesMajority } from '../replicated-log/membership.js';
 import type { PeerRegistry } from '../replicated-log/peer-registry.js';
 import type { CancelSignal } from '../runtime/cancellation.js';
+import { ampleMemory } from '../runtime/memory-plan.js';
 import type { RunningOperation } from '../storage/watched-disk.js';
 import type { DiskAllowance } from './engine.js';
 import type { DiskReport, HelloProtocol } from './membership/handshake.js';
 import type { ReplicaSettings } from './replica-options.js';
 
-const defaultQueueBytes = 64 * 2 ** 20;
 /** If all disks are slow, the leader must pause before its followers drop its entries. */
 const followerQueueFactor = 1.5;
 /** After this wait, an operation hangs if a majority has faster disks. */
@@ -46,8 +46,9 @@ export class DiskHealth implements DiskAllowance {
   constructor(
     private readonly settings: Settings,
     private readonly registry: PeerRegistry,
+    plan = ampleMemory,
   ) {
-    this.#queueLimitBytes = settings.diskQueueBytes ?? defaultQueueBytes;
+    this.#queueLimitBytes = settings.diskQueueBytes ?? plan.bytesFor('diskQueue');
   }
 
   get isHanging(): boolean {

@@ -2,6 +2,7 @@ import { LogError } from '../replicated-log/errors.js';
 import type { ReplicatedLog } from '../replicated-log/replicated-log.js';
 import { abortable } from '../runtime/abort.js';
 import type { CancelSignal } from '../runtime/cancellation.js';
+import { ampleMemory } from '../runtime/memory-plan.js';
 import type { Random } from '../runtime/random.js';
 import { defaultSliceLimits } from '../runtime/time-slices.js';
 import { encodeCommand } from '../state/codec/command.js';
@@ -30,7 +31,7 @@ import { costOfWrite, keyCost, type CostedState } from './queue/cost.js';
 import type { Lane, Place } from './queue/lane.js';
 import { noCharges, waitForRate, type Charge } from './queue/write-rates.js';
 import type { ReadPath } from './replica-options.js';
-import { RequestQueue, waitingLimitBytes, type RequestQueueOptions } from './request-queue.js';
+import { RequestQueue, type RequestQueueOptions } from './request-queue.js';
 import { ServerSession } from './server-session.js';
 import type { Frontend, Proposal } from './service-backend.js';
 
@@ -122,10 +123,11 @@ export class KeyValueFrontend implements Frontend {
       const issued = Buffer.concat([...issuer, encodeCommand(command)]);
       return throwIfRefused(await options.log.propose(issued, options.closing));
     });
-    const { hasLeader = () => true, clock, closing } = options;
+    const { hasLeader = () => true, memoryPlan = ampleMemory, clock, closing } = options;
+    const leaderlessBytes = memoryPlan.bytesFor('leaderlessRequests');
     this.queue = new RequestQueue(options);
-    this.#leaderWait = new LeaderWait(hasLeader, clock, closing);
-    this.#renewalsLeaderWait = new LeaderWait(hasLeader, clock, closing, waitingLimitBytes / 4);
+    this.#leaderWait = new LeaderWait(hasLeader, clock, closing, leaderlessBytes);
+    this.#renewalsLeaderWait = new LeaderWait(hasLeader, clock, closing, leaderlessBytes / 4);
   }
 
   propose(proposal: Proposal, origin: Origin): Promise<Result> {

@@ -4,7 +4,6 @@ import type { Origin } from './origin.js';
 import { connectionOf, requestOverheadBytes } from './queue/lane.js';
 import { MemoryShares } from './queue/memory-shares.js';
 import { tooBusy } from './queue/rejections.js';
-import { waitingLimitBytes } from './request-queue.js';
 
 /** The request timeout of etcd with its default election timeout. */
 export const leaderWaitLimitMs = 7000;
@@ -27,7 +26,7 @@ export class LeaderWait {
     private readonly hasLeader: () => boolean,
     private readonly clock: Clock,
     closing: CancelSignal,
-    limitBytes = waitingLimitBytes,
+    limitBytes: number,
   ) {
     this.#memory = new MemoryShares(limitBytes);
     closing.addEventListener('abort', () => {

@@ -1,4 +1,5 @@
 import { PeerRegistry } from '../replicated-log/peer-registry.js';
+import { MemoryPlan } from '../runtime/memory-plan.js';
 import { KeyValueStateMachine } from '../state/machine.js';
 import type { DivergenceDetector } from './divergence.js';
 import { epochsOf } from './membership/manager.js';
@@ -12,7 +13,7 @@ export const newState = (
   new KeyValueStateMachine({
     ...settings,
     ...(settings.directory && { initialStateVersion: settings.directory.initialStateVersion }),
-    tombstonesLimitBytes: spareHeapBytes(settings) / 4,
+    tombstonesLimitBytes: memoryPlanOf(settings).bytesFor('tombstones'),
     onCheckpoint: (slot, digest) => divergenceDetector.recordOwn({ slot, digest }),
     ...(settings.onApplied && { onApply: settings.onApplied }),
   });
@@ -35,8 +36,5 @@ export const registryOf = (options: ReplicaSettings, state: KeyValueStateMachine
   });
 };
 
-/** The share of the heap that all requests, or a snapshot at the start, may fill. */
-const heapShare = 0.25;
-
-export const spareHeapBytes = ({ proposedLimits }: ReplicaSettings): number =>
-  heapShare * (proposedLimits?.heapBytes ?? Infinity);
+export const memoryPlanOf = ({ proposedLimits }: ReplicaSettings): MemoryPlan =>
+  new MemoryPlan(proposedLimits?.heapBytes ?? Infinity);

@@ -1,3 +1,4 @@
+import type { MemoryPlan } from '../runtime/memory-plan.js';
 import type { Login } from '../state/administration.js';
 import type { SavedKeys } from '../state/snapshot/saved-keys.js';
 import type { StateView } from '../state/snapshot/writer.js';
@@ -39,7 +40,7 @@ import type { MemberOperations } from './membership/operations.js';
 import { initialStateVersionOf, maximumStateVersionOf, ownHello } from './membership/own-hello.js';
 import { isReserved } from './membership/reservations.js';
 import { raiseStateVersion } from './membership/state-version.js';
-import { newState, registryOf, spareHeapBytes } from './opening.js';
+import { memoryPlanOf, newState, registryOf } from './opening.js';
 import { PendingRenewals } from './pending-renewals.js';
 import { actingReplica, precedenceOf } from './precedence.js';
 import { countNewQuotas } from './quota-counting.js';
@@ -84,6 +85,7 @@ export class Replica<Opened extends Engine = Engine> {
   readonly handover: Handover;
   readonly group: LocalGroup;
   readonly diskHealth: DiskHealth;
+  readonly memoryPlan: MemoryPlan;
   readonly loneFounder: LoneFounder;
   /** A problem for the status that does not keep the replica from serving; empty if there is none. */
   warning = (): string => '';
@@ -123,7 +125,8 @@ export class Replica<Opened extends Engine = Engine> {
       onMismatch: (mismatch) => replica.#onMismatch(mismatch),
     });
     const state = newState(options, divergenceDetector);
-    const largeSnapshots = { limitBytes: spareHeapBytes(options), clock };
+    // No request runs yet, so a snapshot can use their memory.
+    const largeSnapshots = { limitBytes: memoryPlanOf(options).bytesFor('largeRequests'), clock };
     const recoveryOptions = { ...options, state, memberCount: knownMembers.length, largeSnapshots };
     const recovery = directory && (await recoverReplica(engine, { ...recoveryOptions, directory }));
     const registry = registryOf(options, state);
@@ -169,11 +172,17 @@ export class Replica<Opened extends Engine = Engine> {
     this.#state = state;
     this.#missingThrough = missingThrough;
     this.#responseHistory = keepResponseHistory(state, clock);
-    this.#requestBudget = new MemoryBudget(spareHeapBytes(settings), clock);
+    const memoryPlan = memoryPlanOf(settings);
+    this.memoryPlan = memoryPlan;
+    this.#requestBudget = new MemoryBudget(
+      memoryPlan.bytesFor('largeRequests'),
+      clock,
+      memoryPlan.bytesFor('pages'),
+    );
     this.#divergenceDetector = divergenceDetector;
     this.registry = registry;
     const membershipStore = directory && new MembershipStore(directory, registry);
-    this.diskHealth = new DiskHealth(settings, registry);
+    this.diskHealth = new DiskHealth(settings, registry, memoryPlan);
     this.engine = parts.openEngine({
       disk: this.diskHealth,
       voteGuard: this.#voteGuard,
@@ -186,7 +195,13 @@ export class Replica<Opened extends Engine = Engine> {
     const [{ log }, closing] = [this.engine, shareable(this.#closing.signal)];
     const shared = { registry, links, state, divergenceDetector, log };
     const turns = { precedence: this.#precedence, isServing: () => this.serving, clock };
-    this.group = new LocalGroup({ ...shared, settings, closing, leader: () => actingReplica(this) });
+    this.group = new LocalGroup({
+      ...shared,
+      settings,
+      memoryPlan,
+      closing,
+      leader: () => actingReplica(this),
+    });
     this.frontend = new KeyValueFrontend({
       parameters: settings.sessionParameters,
       numbersBatches: () => state.version.numbersBatches,
@@ -198,7 +213,7 @@ export class Replica<Opened extends Engine = Engine> {
         writtenBytes: (prefix) => state.meter.activityOf(prefix).writtenBytes,
         valueBytes: (key) => readBytes('', state.versions?.get(key), true),
       },
-      spareHeapBytes: spareHeapBytes(settings),
+      memoryPlan,
       leader: () => this.engine.leader?.replica,
       hasLeader: () => this.hasLeader,
       isWithdrawn: () => this.diskHealth.isWithdrawn,

@@ -7,6 +7,7 @@
  */
 import { LogError } from '../replicated-log/errors.js';
 import type { Clock } from '../runtime/clock.js';
+import { ampleMemory, type MemoryPlan } from '../runtime/memory-plan.js';
 import type { Origin } from './origin.js';
 import { keyCost } from './queue/cost.js';
 import { turnCost } from './queue/fair-order.js';
@@ -16,8 +17,6 @@ import { MemoryShares } from './queue/memory-shares.js';
 import { Window } from './queue/window.js';
 import { WriteRates, type RateSource } from './queue/write-rates.js';
 
-export const waitingLimitBytes = 64 * 2 ** 20;
-
 const leastWritesCost = 256 * keyCost;
 const leastReadsCost = 384 * keyCost;
 const reserveCost = 64 * keyCost;
@@ -26,16 +25,12 @@ const runningLists = 2;
 /** Renewals share commands: these fill the one in the log, and the next. */
 const runningRenewals = 8192;
 
-/** A ninth of the heap. A write in progress is held up to four times: as received, encoded, as a command and in its batch. */
-const longRequestsPerSpareByte = 4 / 9;
-const leastLongRequestsBytes = 19 * 2 ** 20;
-
 const noLeader = new LogError({ kind: 'not-leader', hint: undefined });
 
 export interface RequestQueueOptions {
   readonly clock: Clock;
-  /** The part of the heap that requests may fill. Default: no limit. */
-  readonly spareHeapBytes?: number;
+  /** Default: the greatest sizes. */
+  readonly memoryPlan?: MemoryPlan;
   /** Default: always. */
   readonly hasLeader?: () => boolean;
   /** Identifies the leader. */
@@ -60,8 +55,8 @@ export class RequestQueue {
   readonly clock: Clock;
 
   constructor(options: RequestQueueOptions) {
-    const { clock, spareHeapBytes = Infinity, hasLeader, leader = () => undefined } = options;
-    const memory = new MemoryShares(waitingLimitBytes);
+    const { clock, memoryPlan = ampleMemory, hasLeader, leader = () => undefined } = options;
+    const memory = new MemoryShares(memoryPlan.bytesFor('waitingRequests'));
     // Without a leader, the places can be taken for seconds by writes that wait for their outcome.
     const expire = (): Error | undefined => (hasLeader?.() === false ? noLeader : undefined);
     const shared = { clock, memory, reserveCost, expire };
@@ -71,13 +66,11 @@ export class RequestQueue {
     this.renewals = new Lane({
       ...shared,
       capacity: { limit: runningRenewals * keyCost },
-      memory: new MemoryShares(waitingLimitBytes / 4),
+      memory: new MemoryShares(memoryPlan.bytesFor('waitingRenewals')),
     });
     this.rates = new WriteRates(clock, options.quotas, expire);
     this.#lists = new Lane({ clock, memory, capacity: { limit: runningLists * turnCost } });
-    this.longRequests = new MemoryShares(
-      Math.max(leastLongRequestsBytes, longRequestsPerSpareByte * spareHeapBytes),
-    );
+    this.longRequests = new MemoryShares(memoryPlan.bytesFor('longRequests'));
   }
 
   listTurn(origin: Origin): ListTurn {

@@ -1,5 +1,6 @@
 import type { CancelSignal } from '../runtime/cancellation.js';
 import type { Listeners } from '../runtime/events.js';
+import type { MemoryPlan } from '../runtime/memory-plan.js';
 import type { Administration, Login } from '../state/administration.js';
 import type { EncodedStoreOperation, EncodedWrite } from '../state/codec/encoded-write.js';
 import type { ImportStep } from '../state/import-steps.js';
@@ -72,6 +73,8 @@ export interface Frontend {
 export interface ServiceBackend {
   readonly frontend: Frontend;
   readonly queue: RequestQueue;
+  /** Absent if the engine takes no account of its heap. */
+  readonly memoryPlan?: MemoryPlan;
   /** The state in chunks; includes every write that completed before this call. @throws LogError */
   save(signal: CancelSignal): AsyncIterable<TransferChunk>;
   /** As `save`, for other formats. This and the next six are absent if the engine has no etcd API. */

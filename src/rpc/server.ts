@@ -7,7 +7,7 @@ import type { TLSSocket } from 'node:tls';
 import type { CallObserver, InjectFault, MethodHandler } from '../grpc-server/call.js';
 import type { HttpApi } from '../grpc-server/http-exchange.js';
 import type { PageAt } from '../grpc-server/plain-response.js';
-import { GrpcServer, type Traffic } from '../grpc-server/server.js';
+import { GrpcServer, type ServerPools, type Traffic } from '../grpc-server/server.js';
 import { statusCode } from '../grpc-server/status-code.js';
 import { Listeners } from '../runtime/events.js';
 import { errorMessage } from '../runtime/errors.js';
@@ -20,8 +20,6 @@ import { receiveLimitBytes } from './channel.js';
 import { probe } from './connect.js';
 import { limitHandshakes } from './handshake-limit.js';
 import { http1Server } from './http1-server.js';
-
-export const defaultPoolBytes = 256 * 2 ** 20;
 
 /** A live listener on this machine accepts a connection within this time. */
 const probeLimitMs = 1000;
@@ -100,21 +98,16 @@ export class Server {
   #isClosed = false;
   #observerFor: ObserverFor | undefined;
 
-  /**
-   * @param guard restricts the handler of each method
-   * @param poolBytes the limit for open calls, that for incomplete requests and that for unread responses, each of all connections
-   */
+  /** @param guard restricts the handler of each method */
   constructor(
     injectFault?: InjectFault,
     private readonly guard?: (path: string, handler: MethodHandler) => MethodHandler,
-    poolBytes = defaultPoolBytes,
+    pools: ServerPools = {},
   ) {
     this.#grpc = new GrpcServer({
       onSlowRequest: (path) => this.slowRequests.emit(path),
       receiveLimitBytes,
-      maxTotalCallBytes: poolBytes,
-      maxTotalRequestBytes: poolBytes,
-      maxBacklogBytes: poolBytes,
+      ...pools,
       ...(injectFault && { injectFault }),
     });
   }

@@ -71,7 +71,9 @@ export class Node {
     const access = await openAccess(config);
     const tls = await openTls(config, logger, config.etcdTrust);
     const newServer = await serverFactory(config);
-    return new Node(config, monitoring, tls, access, newServer(), newServer());
+    const clientServer = newServer(undefined, 'clients');
+    const peerServer = newServer(undefined, config.listeners.clients === undefined ? 'clients' : 'peers');
+    return new Node(config, monitoring, tls, access, clientServer, peerServer);
   }
 
   /**

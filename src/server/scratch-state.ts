@@ -5,14 +5,13 @@ import { realClock } from '../nodejs/clock.js';
 import { directoryMode } from '../nodejs/directory.js';
 import { nodeDisk } from '../nodejs/disk.js';
 import { usableHeapBytes } from '../nodejs/memory.js';
-import { defaultStateMemoryBytes, type StateFileOptions } from '../replica/state-file/incoming.js';
+import type { StateFileOptions } from '../replica/state-file/incoming.js';
 import { StateKeeper } from '../replica/state-file/keeper.js';
+import { MemoryPlan } from '../runtime/memory-plan.js';
 import type { KeyValueStateMachine } from '../state/machine.js';
 import { StateFiles } from '../storage/state-files.js';
 
-/** Up to three times as much can be in memory, in waiting changes and their commit. */
-export const fittingStateMemoryBytes = (): number =>
-  Math.min(defaultStateMemoryBytes, Math.ceil(usableHeapBytes() / 16));
+export const fittingStateMemoryBytes = (): number => new MemoryPlan(usableHeapBytes()).bytesFor('state');
 
 /** Commits a state that has a scratch file, and moves the file to a directory. The state cannot be read afterwards. */
 export async function keepScratchFile(

@@ -6,6 +6,7 @@
  * outside the set is looked up before it is reported, so a result never depends on what this replica has remembered.
  */
 
+import { ampleMemory } from '../runtime/memory-plan.js';
 import type { Sliced } from '../runtime/time-slices.js';
 import type { KeySet } from './auth/key-set.js';
 import { oneKey } from './mvcc/key-range.js';
@@ -16,7 +17,7 @@ import { anyLease, hasLease, type LeaseId } from './mvcc/version.js';
 /** A check that needs fewer steps is not remembered. */
 const leastRememberedSteps = 16;
 const checksLimit = 1024;
-const outsideKeysLimitBytes = 16 * 2 ** 20;
+const outsideKeysLimitBytes = ampleMemory.bytesFor('leaseChecks');
 
 interface Check {
   readonly id: LeaseId;

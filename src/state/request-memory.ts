@@ -6,6 +6,7 @@
 import type { CancelSignal } from '../runtime/cancellation.js';
 import type { Clock } from '../runtime/clock.js';
 import { ReadExpired } from '../runtime/table.js';
+import { WaitingPool, type Fairness, type PoolHolder } from '../runtime/waiting-pool.js';
 import { memoryBytesOf } from './mvcc/chunk.js';
 import type { PutOperation, Taken, Transaction } from './mvcc/transaction.js';
 import type { Version } from './mvcc/version.js';
@@ -34,94 +35,33 @@ export class MemoryTaken extends Error {
 const stepBytes = 16 * 1024;
 /** Usual pages stay below this size. They have their own pool, so they do not wait for long lists. */
 const pageBytes = 256 * 1024;
-const leastPagePoolBytes = 16 * 2 ** 20;
-const pageShareOfClient = 1 / 8;
+/** A stalled page gives way soon to a connection that has none. */
+const pageFairness: Fairness = { clientFraction: 1 / 8, reservedFraction: 1 / 2, firstStallLimitMs: 2000 };
 /** The header of a string, and its place in a tree. */
 const keyOverheadBytes = 36;
-const pollMs = 20;
-/** A response that its client has not read for this long is cancelled if another request needs its memory. */
-const stallLimitMs = 30_000;
-/** The same for a page, if the connection of the other request holds none. */
-const pageStallLimitMs = 2000;
-
-class Pool {
-  readonly holders = new Map<RequestMemory, number>();
-  readonly #clientBytes = new WeakMap<object, number>();
-  #usedBytes = 0;
-
-  /** @param clientShare of the pool, so that a connection that reads nothing leaves room for others */
-  constructor(
-    readonly limitBytes: number,
-    private readonly clientShare = 1,
-  ) {}
-
-  /** Gives a request a share of this size in place of its present one, if there is room. */
-  tryTake(holder: RequestMemory, bytes: number): boolean {
-    const addedBytes = bytes - (this.holders.get(holder) ?? 0);
-    const usedBytes = this.#usedBytes + addedBytes;
-    if (usedBytes > this.limitBytes) return false;
-    if (this.clientShare < 1 && !this.#isWithinShare(holder, bytes, addedBytes)) return false;
-    this.#add(holder, addedBytes);
-    this.holders.set(holder, bytes);
-    return true;
-  }
-
-  release(holder: RequestMemory): void {
-    const bytes = this.holders.get(holder);
-    if (bytes !== undefined) this.#add(holder, -bytes);
-    this.holders.delete(holder);
-  }
-
-  /** Whether a request asks for the only page of its connection. */
-  isFirstPage(holder: RequestMemory): boolean {
-    return this.clientShare < 1 && this.#bytesOfClient(holder) === 0;
-  }
-
-  /** Half of the pool is kept for the first request of each connection. */
-  #isWithinShare(holder: RequestMemory, bytes: number, addedBytes: number): boolean {
-    const clientBytes = this.#bytesOfClient(holder) + addedBytes;
-    if (clientBytes === bytes) return true;
-    return (
-      clientBytes <= this.clientShare * this.limitBytes && this.#usedBytes + addedBytes <= this.limitBytes / 2
-    );
-  }
-
-  #bytesOfClient({ client }: RequestMemory): number {
-    return this.#clientBytes.get(client) ?? 0;
-  }
-
-  #add(holder: RequestMemory, bytes: number): void {
-    this.#usedBytes += bytes;
-    this.#clientBytes.set(holder.client, this.#bytesOfClient(holder) + bytes);
-  }
-}
 
 /** The memory that the requests of a replica share. */
-export class MemoryBudget extends Pool {
-  readonly #pages: Pool;
+export class MemoryBudget extends WaitingPool {
+  readonly #pages: WaitingPool;
 
-  constructor(
-    limitBytes: number,
-    readonly clock: Clock,
-  ) {
-    super(limitBytes);
-    this.#pages = new Pool(Math.max(leastPagePoolBytes, limitBytes / 4), pageShareOfClient);
+  constructor(limitBytes: number, clock: Clock, pagesBytes = Infinity) {
+    super(limitBytes, clock, { clientFraction: 1 });
+    this.#pages = new WaitingPool(pagesBytes, clock, pageFairness);
   }
 
-  poolFor(bytes: number): Pool {
+  poolFor(bytes: number): WaitingPool {
     return bytes <= pageBytes ? this.#pages : this;
   }
 }
 
 /** Counts the versions that one request holds. */
-export class RequestMemory {
+export class RequestMemory implements PoolHolder {
   sharedBytes = 0;
   /** The connection of the request. It must be set before anything is counted. */
   client: object = this;
+  takenMs = Infinity;
   #bytes = 0;
   #count = 0;
-  /** When the client last took a part of the response; undefined before there is one. */
-  #sentMs: number | undefined;
   #parts: Iterator<Uint8Array> | undefined;
 
   /** @param budget requires a call of `release` */
@@ -132,7 +72,7 @@ export class RequestMemory {
 
   /** Whether `sending` releases the memory. */
   get isKept(): boolean {
-    return this.#sentMs !== undefined;
+    return this.takenMs < Infinity;
   }
 
   /** Returns its argument. @throws TooManyKeys, MemoryTaken */
@@ -159,26 +99,18 @@ export class RequestMemory {
       );
   }
 
-  /** Waits until the shared memory has this much room, and takes it. Returns false if the request is cancelled first. */
+  /** Gives up what the request holds, and waits for this much shared memory. Returns false if the request is cancelled first. */
   async reserve(bytes: number, signal: CancelSignal): Promise<boolean> {
-    const { budget } = this;
-    while (budget !== undefined && !signal.aborted && !this.#share(bytes)) {
-      const pool = budget.poolFor(bytes);
-      const stalledMs = budget.clock.now() - (pool.isFirstPage(this) ? pageStallLimitMs : stallLimitMs);
-      for (const holder of pool.holders.keys()) {
-        const isStalled = (holder.#sentMs ?? Infinity) < stalledMs;
-        if (!isStalled) continue;
-        holder.release();
-        if (this.#share(bytes)) return true;
-      }
-      await budget.clock.sleep(pollMs, signal);
-    }
-    return !signal.aborted;
+    this.release();
+    this.takenMs = Infinity;
+    const isTaken = (await this.budget?.poolFor(bytes).take(this, bytes, signal)) ?? !signal.aborted;
+    if (isTaken) this.sharedBytes = bytes;
+    return isTaken;
   }
 
   /** Keeps the shared memory for a response that is encoded while it is sent. `sending` must follow. */
   keep(): this {
-    if (this.sharedBytes > 0) this.#sentMs = this.budget?.clock.now();
+    if (this.sharedBytes > 0) this.takenMs = this.budget?.clock.now() ?? Infinity;
     return this;
   }
 
@@ -198,11 +130,15 @@ export class RequestMemory {
     this.#parts = undefined;
   }
 
+  end(): void {
+    this.release();
+  }
+
   *#send(): Generator<Uint8Array> {
     try {
       for (let part = this.#parts?.next(); part?.done !== true; part = this.#parts?.next()) {
         if (part === undefined) throw new ReadExpired();
-        this.#sentMs = this.budget?.clock.now();
+        this.takenMs = this.budget?.clock.now() ?? Infinity;
         yield part.value;
       }
     } finally {

@@ -7,6 +7,7 @@ import { RequestQueue } from '../../src/replica/request-queue.js';
 import type { Frontend } from '../../src/replica/service-backend.js';
 import type { CallError } from '../../src/rpc/call-error.js';
 import { metadataOf } from '../../src/rpc/metadata.js';
+import { MemoryPlan } from '../../src/runtime/memory-plan.js';
 import { initialAdministration } from '../../src/state/administration.js';
 import { defaultRequestLimits } from '../../src/state/limits.js';
 import { ReadView } from '../../src/state/read-view.js';
@@ -18,7 +19,7 @@ function replicaWithHeap(heapMebibytes: number) {
   const tasks = taskRunner({
     frontend: { propose: () => Promise.resolve({ kind: 'put' }) } as unknown as Frontend,
     view: () => new ReadView({ versions: undefined, hasShortHistory: true }, realClock, budget),
-    queue: new RequestQueue({ clock: realClock, spareHeapBytes: budget.limitBytes }),
+    queue: new RequestQueue({ clock: realClock, memoryPlan: new MemoryPlan(heapMebibytes * 2 ** 20) }),
     administration: initialAdministration,
     requestLimits: defaultRequestLimits,
   });

@@ -3,7 +3,6 @@ import { expect } from 'chai';
 import fc from 'fast-check';
 import { readFileSync } from 'node:fs';
 import { routesOf } from '../../src/api/etcd/http-routes.js';
-import { HeldBytes } from '../../src/gateway/held-bytes.js';
 import { ObjectSplitter, requestFromJson } from '../../src/gateway/json-requests.js';
 import { responseToJson } from '../../src/gateway/json-responses.js';
 
@@ -110,23 +109,5 @@ describe('the JSON gateway', () => {
     const parts = [...responseToJson(output, toBinary(output, fromJson(output, json)))];
     expect(JSON.parse(parts.join(''))).to.deep.equal(json);
     expect(Math.max(...parts.map(({ length }) => length))).to.be.below(70_000);
-  });
-
-  it('aborts the clients that have been stalled for the longest time when they hold too much', () => {
-    const aborted: number[] = [];
-    const holders = [0, 1, 2, 3].map((index) => ({ abort: () => aborted.push(index) }));
-    const held = new HeldBytes(100);
-    for (const [index, bytes] of [
-      [3, 90],
-      [3, 0],
-      [0, 40],
-      [1, 40],
-      [0, 50],
-      [2, 40],
-    ] as const)
-      held.set(holders[index]!, bytes);
-    expect(aborted).to.deep.equal([1]);
-    held.set(holders[3]!, 500);
-    expect(aborted).to.deep.equal([1, 0, 2]);
   });
 });

@@ -98,7 +98,7 @@ export const largeStoreMutants: readonly Mutant[] = [
     rule: 'Limits: large requests share one budget',
     engine,
     detectedBy: 'api/call/memory',
-    edits: [{ file: 'state/request-memory.js', find: 'usedBytes > this.limitBytes', replace: 'false' }],
+    edits: [{ file: 'runtime/waiting-pool.js', find: 'otherBytes + bytes <= limitBytes', replace: 'true' }],
   },
   {
     name: 'memory-of-a-cancelled-list-kept',
@@ -112,7 +112,14 @@ export const largeStoreMutants: readonly Mutant[] = [
     rule: 'Limits: a client that does not read blocks no other',
     engine,
     detectedBy: 'api/call/memory',
-    edits: [{ file: 'state/request-memory.js', find: '< stalledMs', replace: '< -Infinity' }],
+    edits: [{ file: 'runtime/waiting-pool.js', find: 'holder.end();', replace: ';' }],
+  },
+  {
+    name: 'small-requests-pass-a-large-one',
+    rule: 'Limits: requests get memory in turn',
+    engine,
+    detectedBy: 'state/request-memory',
+    edits: [{ file: 'runtime/waiting-pool.js', find: 'this.#blocked = waiter;', replace: '' }],
   },
   {
     name: 'sparse-segment-on-a-full-disk',

@@ -3,11 +3,11 @@ import { NoRoom } from '../../src/api/shards/copy-memory.js';
 import { realClock } from '../../src/nodejs/clock.js';
 import { Cancellation } from '../../src/runtime/cancellation.js';
 import { MemoryBudget, MemoryTaken, RequestMemory } from '../../src/state/request-memory.js';
-import { FakeClock } from '../support/fake-clock.js';
+import { FakeClock, turns } from '../support/fake-clock.js';
 
 describe('the memory of many pages', () => {
   it('is not all taken by one connection', () => {
-    const budget = new MemoryBudget(64 * 2 ** 20, realClock);
+    const budget = new MemoryBudget(64 * 2 ** 20, realClock, 16 * 2 ** 20);
     const take = (client: object) => {
       const memory = new RequestMemory(budget.limitBytes, budget);
       memory.client = client;
@@ -28,7 +28,7 @@ describe('the memory of many pages', () => {
   ] as const)
     it(`is available within ${limitMs} ms beside ${connections} connections that read nothing`, async () => {
       const clock = new FakeClock();
-      const budget = new MemoryBudget(64 * 2 ** 20, clock);
+      const budget = new MemoryBudget(64 * 2 ** 20, clock, 16 * 2 ** 20);
       const signal = new Cancellation();
       const admitted: RequestMemory[] = [];
       const list = (client: object) => {
@@ -47,7 +47,7 @@ describe('the memory of many pages', () => {
     });
 
   it('is added up, apart from that of long lists and of gets', () => {
-    const budget = new MemoryBudget(64 * 2 ** 20, realClock);
+    const budget = new MemoryBudget(64 * 2 ** 20, realClock, 16 * 2 ** 20);
     const take = (kibibytes: number) => {
       const memory = new RequestMemory(budget.limitBytes, budget);
       memory.countBytes(1024 * kibibytes);
@@ -80,4 +80,45 @@ describe('a request that waits for memory', () => {
       globalThis.gc!();
       expect([selection.deref(), error.neededBytes]).to.deep.equal([undefined, 1]);
     });
+});
+
+describe('a request that needs most of the shared memory', () => {
+  it('is not passed for ever by smaller ones', async () => {
+    const clock = new FakeClock();
+    const budget = new MemoryBudget(64 * 2 ** 20, clock);
+    const signal = new Cancellation();
+    const running = new Set<RequestMemory>();
+    async function run(bytes: number, durationMs: number) {
+      const memory = new RequestMemory(budget.limitBytes, budget);
+      await memory.reserve(bytes, signal);
+      running.add(memory);
+      await clock.sleep(durationMs);
+      running.delete(memory);
+      memory.release();
+    }
+    let smallCount = 0;
+    let passedCount: number | undefined;
+    // The small requests overlap, so the memory is never free by chance.
+    for (; smallCount < 100; smallCount += 1) {
+      void run(2 ** 20, 250);
+      if (smallCount === 5) void run(budget.limitBytes, 10).then(() => (passedCount = smallCount));
+      await turns();
+      clock.advance(100);
+      await turns();
+    }
+    expect(passedCount).to.be.within(6, 10);
+    expect(running.size, 'small requests run again').to.be.above(1);
+  });
+
+  it('holds nothing if it is cancelled in the turn in which it gets the memory', async () => {
+    const budget = new MemoryBudget(2 ** 20, new FakeClock());
+    const first = new RequestMemory(budget.limitBytes, budget);
+    first.countBytes(budget.limitBytes);
+    const signal = new Cancellation();
+    const reserved = new RequestMemory(budget.limitBytes, budget).reserve(budget.limitBytes, signal);
+    first.release();
+    signal.abort();
+    expect(await reserved).to.equal(false);
+    expect(budget.holders.size).to.equal(0);
+  });
 });

@@ -1,18 +1,19 @@
 import { CallError } from '../../rpc/call-error.js';
 import type { Clock } from '../../runtime/clock.js';
+import { ampleMemory } from '../../runtime/memory-plan.js';
+import { WaitingPool } from '../../runtime/waiting-pool.js';
 import type { Call } from '../call/call.js';
-import { CopyPool, CopyShare } from '../shards/copy-memory.js';
+import { CopyShare } from '../shards/copy-memory.js';
 
 /** What a backup counts for: its unsent parts, and its order of a million keys. */
 const backupBytes = 16 * 2 ** 20;
-const backupLimit = 4;
 
 /** Runs a few backups at a time, and lets the others wait. A backup that its client has not read for 30 s gives way to them. */
 export class BackupTurns {
-  readonly #pool: CopyPool;
+  readonly #pool: WaitingPool;
 
-  constructor(clock: Clock) {
-    this.#pool = new CopyPool(backupLimit * backupBytes, clock);
+  constructor(clock: Clock, plan = ampleMemory) {
+    this.#pool = new WaitingPool(plan.bytesFor('backups'), clock);
   }
 
   /** @param backup must do nothing before its first part is requested */

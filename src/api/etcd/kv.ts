@@ -8,6 +8,7 @@ import {
 } from '../../../gen/etcdserverpb/rpc.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { Clock } from '../../runtime/clock.js';
+import { ampleMemory } from '../../runtime/memory-plan.js';
 import { TimeSlices } from '../../runtime/time-slices.js';
 import { copiedValueLimitBytes } from '../../state/limits.js';
 import { readsRanges } from '../../state/long-reads.js';
@@ -88,6 +89,7 @@ export class KeyValueApi {
   constructor(
     private readonly backend: EtcdBackend,
     private readonly clock: Clock,
+    private readonly plan = ampleMemory,
   ) {
     this.#headers = new Headers(backend);
   }
@@ -168,7 +170,7 @@ export class KeyValueApi {
     const tail = reader && new ListTail(request, reader);
     const selection = new Selection(request, view.requestMemory(), tail);
     const hasRange = view.rangesAt(revision);
-    const counts = this.#counts.get(view.history) ?? new PageCounts();
+    const counts = this.#counts.get(view.history) ?? new PageCounts(this.plan);
     this.#counts.set(view.history, counts);
     let firstKey = '';
     let lastKey = '';

@@ -28,7 +28,7 @@ export function operatorMethods(
   const user: Traits = { ...traits, permission: 'user' };
   const maintenance = new MaintenanceApi(replica);
   const cluster = new ClusterApi(replica, schemes, listings);
-  const backups = new BackupTurns(clock);
+  const backups = new BackupTurns(clock, replica.memoryPlan);
   return [
     unary(maintenanceService.status, user, () => maintenance.status()),
     unary(maintenanceService.alarm, user, (request, call) =>

@@ -1,9 +1,9 @@
 import sortedBTree from 'sorted-btree';
+import { ampleMemory } from '../../runtime/memory-plan.js';
 import { compareKeys, type KeyRange } from '../../state/mvcc/key-range.js';
 import type { CountKeys } from '../../state/read-view.js';
 import { TextMap } from '../../runtime/text-map.js';
 
-const memoryLimitBytes = 16 * 2 ** 20;
 /** Approximate memory of a mark and of a list, without their keys. */
 const markBytes = 96;
 const listBytes = 512;
@@ -36,7 +36,12 @@ interface List {
 export class PageCounts {
   /** The least recently used list comes first. */
   readonly #lists = new TextMap<List>();
+  readonly #limitBytes: number;
   #bytes = 0;
+
+  constructor(plan = ampleMemory) {
+    this.#limitBytes = plan.bytesFor('pageCounts');
+  }
 
   /** Counts the keys after a page. */
   async countAfter(page: Page, countKeys: CountKeys): Promise<number> {
@@ -73,7 +78,7 @@ export class PageCounts {
     this.#bytes += addedBytes;
     this.#lists.set(name, list);
     for (const [oldest, { bytes }] of this.#lists) {
-      if (this.#bytes <= memoryLimitBytes) return;
+      if (this.#bytes <= this.#limitBytes) return;
       this.#lists.delete(oldest);
       this.#bytes -= bytes;
     }

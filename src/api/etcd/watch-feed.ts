@@ -308,7 +308,10 @@ export class WatchFeed {
   constructor(
     private readonly backend: Pick<ServiceBackend, 'view' | 'stateChanged'>,
     private readonly clock: Clock,
-    readonly settings: Pick<WatchSettings, 'retainedLimitBytes' | 'retainedMs' | 'pageBytes'>,
+    readonly settings: Pick<
+      WatchSettings,
+      'retainedLimitBytes' | 'retainedMs' | 'inHeapLimitBytes' | 'pageBytes'
+    >,
   ) {
     this.pages = new PageReader(clock, settings.pageBytes);
     this.holds = new RevisionHolds(clock, settings.retainedMs);
@@ -453,7 +456,7 @@ export class WatchFeed {
   #release(): void {
     const history = this.#history;
     if (history?.oldestMs === undefined) return;
-    const { retainedLimitBytes, retainedMs } = this.settings;
+    const { retainedLimitBytes, retainedMs, inHeapLimitBytes } = this.settings;
     const nowMs = this.clock.now();
     const isAnyBehind =
       this.#paused.size + this.#waiting.size + this.#past.watchers.size > 0 || this.holds.isAnyPolled;
@@ -464,7 +467,8 @@ export class WatchFeed {
       (droppedMs) =>
         !isAnyBehind || history.retainedBytes > retainedLimitBytes || nowMs >= droppedMs + retainedMs,
     );
-    history.release(Infinity, () => history.retainedBytes > liveLimitBytes);
+    const limitBytes = history.isOnDisk ? liveLimitBytes : inHeapLimitBytes;
+    history.release(Infinity, () => history.retainedBytes > limitBytes);
     this.#releaseLater(history);
   }
 

@@ -1,3 +1,5 @@
+import { ampleMemory } from '../../runtime/memory-plan.js';
+
 export interface WatchSettings {
   /** A watch that asked for progress receives it this often while it has no events. */
   readonly progressIntervalMs: number;
@@ -11,6 +13,8 @@ export interface WatchSettings {
   readonly retainedLimitBytes: number;
   /** They stay for at most this long. */
   readonly retainedMs: number;
+  /** Of a store in the heap, no more bytes of puts stay even for watches that keep up. */
+  readonly inHeapLimitBytes: number;
 }
 
 /** An idle watch resumes from the last revision that it received, so progress must come more often than compactions. */
@@ -21,4 +25,5 @@ export const defaultWatchSettings: WatchSettings = {
   pageBytes: 128 * 1024,
   retainedLimitBytes: 32 * 1024 * 1024,
   retainedMs: 30_000,
+  inHeapLimitBytes: ampleMemory.bytesFor('watchedChanges'),
 };

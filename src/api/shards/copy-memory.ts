@@ -4,15 +4,14 @@
  * holds a part of the same memory, so calls cannot block each other for good (S29).
  */
 import { Cancellation, type CancelSignal } from '../../runtime/cancellation.js';
-import type { Clock, Timer } from '../../runtime/clock.js';
+import type { Clock } from '../../runtime/clock.js';
+import type { MemoryPlan } from '../../runtime/memory-plan.js';
 import { ReadExpired } from '../../runtime/table.js';
+import { WaitingPool, type PoolHolder } from '../../runtime/waiting-pool.js';
 import { GroupUnavailable } from '../call/errors.js';
 
 /** The server counts this much for each response that waits for its client, so a shorter one needs no share. */
 export const shortResponseBytes = 16 * 1024;
-/** A response that its client has not read for this long is cancelled if another call waits. */
-const stallLimitMs = 30_000;
-const stallCheckMs = 1000;
 
 /** A call must wait for a share of this size, and start again. */
 export class NoRoom extends Error {
@@ -24,114 +23,18 @@ export class NoRoom extends Error {
   }
 }
 
-interface Waiter {
-  readonly share: CopyShare;
-  readonly bytes: number;
-  readonly onGranted: () => void;
-}
-
-/** Connections take turns, and one that holds half of the pool gets no further share. */
-export class CopyPool {
-  readonly #shares = new Map<CopyShare, number>();
-  readonly #clientBytes = new Map<object, number>();
-  /** The first client is next. */
-  readonly #waiting = new Map<object, Set<Waiter>>();
-  #usedBytes = 0;
-  /** The next waiter does not fit. New calls must not pass it, or it could wait for ever. */
-  #isBlocked = false;
-  #stallCheck: Timer | undefined;
-
-  constructor(
-    readonly limitBytes: number,
-    readonly clock: Clock,
-  ) {}
-
-  /** Gives a share a new size if that needs no wait. */
-  tryTake(share: CopyShare, bytes: number): boolean {
-    if (this.#isBlocked && !this.#shares.has(share)) return false;
-    if (this.#isGreedy(share) || !this.#fits(share, bytes)) return false;
-    this.#set(share, bytes);
-    return true;
-  }
-
-  /** Returns a function that ends the wait. */
-  enqueue(waiter: Waiter): () => void {
-    const { client } = waiter.share;
-    const queue = this.#waiting.get(client) ?? new Set();
-    this.#waiting.set(client, queue.add(waiter));
-    this.#grant();
-    return () => {
-      if (queue.delete(waiter)) this.#grant();
-    };
-  }
-
-  release(share: CopyShare): void {
-    this.#set(share, 0);
-    this.#grant();
-  }
-
-  #fits(share: CopyShare, bytes: number): boolean {
-    return this.#usedBytes - (this.#shares.get(share) ?? 0) + bytes <= this.limitBytes;
-  }
-
-  #isGreedy(share: CopyShare): boolean {
-    const otherBytes = (this.#clientBytes.get(share.client) ?? 0) - (this.#shares.get(share) ?? 0);
-    return otherBytes >= this.limitBytes / 2;
-  }
-
-  #set(share: CopyShare, bytes: number): void {
-    const addedBytes = bytes - (this.#shares.get(share) ?? 0);
-    this.#usedBytes += addedBytes;
-    setUnlessZero(this.#shares, share, bytes);
-    setUnlessZero(this.#clientBytes, share.client, (this.#clientBytes.get(share.client) ?? 0) + addedBytes);
-  }
-
-  #grant(): void {
-    this.#isBlocked = false;
-    for (const [client, queue] of this.#waiting) {
-      const [waiter] = queue;
-      if (waiter === undefined) this.#waiting.delete(client);
-      if (waiter === undefined || this.#isGreedy(waiter.share)) continue;
-      this.#isBlocked = !this.#fits(waiter.share, waiter.bytes);
-      if (this.#isBlocked) break;
-      queue.delete(waiter);
-      // The loop comes back to this client after the others.
-      this.#waiting.delete(client);
-      this.#waiting.set(client, queue);
-      this.#set(waiter.share, waiter.bytes);
-      waiter.onGranted();
-    }
-    if (this.#waiting.size > 0) this.#stallCheck ??= this.clock.timer(stallCheckMs, () => this.#endStalled());
-  }
-
-  #endStalled(): void {
-    this.#stallCheck = undefined;
-    const stalledMs = this.clock.now() - stallLimitMs;
-    for (const share of this.#shares.keys()) {
-      const isInTheWay = this.#isBlocked || this.#waiting.has(share.client);
-      if (isInTheWay && share.takenMs <= stalledMs) share.end();
-    }
-    this.#grant();
-  }
-}
-
-function setUnlessZero<Key>(map: Map<Key, number>, key: Key, value: number): void {
-  if (value === 0) map.delete(key);
-  else map.set(key, value);
-}
-
 /** The memory of one call. It must be ended, by `end` or by `sending`. */
-export class CopyShare {
+export class CopyShare implements PoolHolder {
   bytes = 0;
   /** When the client last took a part of the response. */
   takenMs = Infinity;
   /** The holder of the data must drop it when this aborts. */
   readonly ended = new Cancellation();
-  #pool: CopyPool | undefined;
+  #pool: WaitingPool | undefined;
 
   /** @param poolFor chooses the pool for a share of some size */
   constructor(
-    private readonly poolFor: (bytes: number) => CopyPool,
+    private readonly poolFor: (bytes: number) => WaitingPool,
     readonly client: object,
     readonly signal: CancelSignal,
   ) {}
@@ -155,23 +58,9 @@ export class CopyShare {
   /** Gives up the share, and waits for one of this size. @throws CallError if the call is cancelled first */
   async waitFor(bytes: number): Promise<void> {
     this.#release();
-    const { signal } = this;
-    const pool = this.poolFor(bytes);
-    this.#pool = pool;
-    if (!signal.aborted)
-      await new Promise<void>((resolve) => {
-        const onAbort = (): void => {
-          leave();
-          resolve();
-        };
-        const onGranted = (): void => {
-          signal.removeEventListener('abort', onAbort);
-          resolve();
-        };
-        signal.addEventListener('abort', onAbort);
-        const leave = pool.enqueue({ share: this, bytes, onGranted });
-      });
-    if (signal.aborted) throw new GroupUnavailable('the call was cancelled while it waited for memory');
+    this.#pool = this.poolFor(bytes);
+    if (!(await this.#pool.take(this, bytes, this.signal)))
+      throw new GroupUnavailable('the call was cancelled while it waited for memory');
     this.bytes = bytes;
   }
 
@@ -216,8 +105,6 @@ export class CopyShare {
   }
 }
 
-const relayedLimitBytes = 32 * 2 ** 20;
-const shortListsLimitBytes = 16 * 2 ** 20;
 const shortListBytes = 2 ** 20;
 
 /**
@@ -225,17 +112,18 @@ const shortListBytes = 2 ** 20;
  * as those of locks, do not wait for long ones.
  */
 export class CopyMemory {
-  readonly #relayed: CopyPool;
-  readonly #shortLists: CopyPool;
-  readonly #longLists: CopyPool;
+  readonly #relayed: WaitingPool;
+  readonly #shortLists: WaitingPool;
+  readonly #longLists: WaitingPool;
 
-  constructor(
-    readonly listLimitBytes: number,
-    clock: Clock,
-  ) {
-    this.#relayed = new CopyPool(relayedLimitBytes, clock);
-    this.#shortLists = new CopyPool(shortListsLimitBytes, clock);
-    this.#longLists = new CopyPool(listLimitBytes, clock);
+  constructor(plan: MemoryPlan, clock: Clock) {
+    this.#relayed = new WaitingPool(plan.bytesFor('relayedResponses'), clock);
+    this.#shortLists = new WaitingPool(plan.bytesFor('shortSpreadLists'), clock);
+    this.#longLists = new WaitingPool(plan.bytesFor('longSpreadLists'), clock);
+  }
+
+  get listLimitBytes(): number {
+    return this.#longLists.limitBytes;
   }
 
   forRelay(client: object, signal: CancelSignal): CopyShare {
@@ -243,7 +131,7 @@ export class CopyMemory {
   }
 
   forList(client: object, signal: CancelSignal): CopyShare {
-    const poolFor = (bytes: number): CopyPool =>
+    const poolFor = (bytes: number): WaitingPool =>
       bytes <= shortListBytes ? this.#shortLists : this.#longLists;
     return new CopyShare(poolFor, client, signal);
   }

@@ -176,7 +176,7 @@ class OpenCalls {
 
 /** The method of `GroupService`. */
 export function exchangeMethod(local: LocalGroup, execute: ExecuteCall): Method {
-  const held = new HeldResponses();
+  const held = new HeldResponses(local.options.memoryPlan);
   return duplex(service.exchange, { permission: 'none' }, (send, { metadata, connection, signal: ended }) => {
     const sender = new ResultSender(send, local);
     const calls = new OpenCalls(sender, held, local);

@@ -15,6 +15,8 @@ export interface GroupStreamOptions {
   readonly open: OpenDuplex<ExchangeRequest, ExchangeResponse>;
   readonly header: Pick<ExchangeRequest, 'root' | 'sender' | 'receiver'>;
   readonly clock: Clock;
+  /** The memory of its open calls. */
+  readonly limitBytes: number;
   readonly onLeader: (address: string) => void;
   /** The replica cannot execute calls. */
   readonly onFailure: () => void;
@@ -39,8 +41,6 @@ const tickMs = 500;
 const limitTicks = { connecting: 4, silent: 5, call: 20, range: 120, idle: 20 } as const;
 /** A call is not sent with less time left, because it would probably end with an unknown outcome. */
 const responseTicks = 4;
-/** One client can take 64 MiB of it. */
-const pendingLimitBytes = 74 * 1024 * 1024;
 const callOverheadBytes = 1024;
 /** How often a full transport is checked. */
 const drainPollMs = 1;
@@ -82,7 +82,7 @@ export class GroupStream {
   readonly #pulledTags: number[] = [];
   readonly #droppedTags: number[] = [];
   #isFlushDue = false;
-  readonly #memory = new MemoryShares(pendingLimitBytes);
+  readonly #memory: MemoryShares;
   #lastTag = 0;
   #tick = 0;
   #silentTicks = 0;
@@ -90,6 +90,7 @@ export class GroupStream {
   #timer: Timer | undefined;
 
   constructor(private readonly options: GroupStreamOptions) {
+    this.#memory = new MemoryShares(options.limitBytes);
     this.#stream = options.open({
       onMessage: (frame) => this.#receive(frame),
       onEnd: (error) => this.#fail(error?.message ?? 'the stream was closed'),

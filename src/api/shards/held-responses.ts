@@ -5,8 +5,9 @@
 import { GroupCall_Hold as Hold } from '../../../gen/synod/group/v1/group.js';
 import type { MessageInParts } from '../../grpc-server/call.js';
 import type { Cancellation } from '../../runtime/cancellation.js';
+import { EvictingPool } from '../../runtime/evicting-pool.js';
+import type { MemoryPlan } from '../../runtime/memory-plan.js';
 
-const limitBytes = { reads: 16 * 2 ** 20, writes: 128 * 2 ** 20 } as const;
 /** What a response that is not encoded yet can hold outside the memory that requests share. */
 const unencodedBytes = 256 * 1024;
 
@@ -16,41 +17,25 @@ export function smallerForm(response: Uint8Array | MessageInParts): Uint8Array |
   return Buffer.concat([...response.parts]);
 }
 
-/** The calls of one kind with their sizes, the oldest first. */
-class Waiting {
-  readonly calls = new Map<Cancellation, number>();
-  bytes = 0;
-
-  add(call: Cancellation, bytes: number): void {
-    this.calls.set(call, bytes);
-    this.bytes += bytes;
-    call.addEventListener('abort', () => this.delete(call));
-  }
-
-  delete(call: Cancellation): void {
-    this.bytes -= this.calls.get(call) ?? 0;
-    this.calls.delete(call);
-  }
-}
+const abort = (call: Cancellation): void => call.abort();
 
 export class HeldResponses {
-  readonly #reads = new Waiting();
-  readonly #writes = new Waiting();
+  readonly #reads: EvictingPool<Cancellation>;
+  readonly #writes: EvictingPool<Cancellation>;
+
+  constructor(plan: MemoryPlan) {
+    this.#reads = new EvictingPool(plan.bytesFor('unfetchedReads'), abort);
+    this.#writes = new EvictingPool(plan.bytesFor('unfetchedWrites'), abort);
+  }
 
   /** Returns false for a read that must be repeated. A write cannot be, so it aborts those whose clients have not read for longest. */
   admit(call: Cancellation, hold: Hold, response: Uint8Array | MessageInParts): boolean {
     const bytes = response instanceof Uint8Array ? response.length : unencodedBytes;
     if (hold === Hold.RESERVED) return true;
-    if (hold === Hold.READ) {
-      if (this.#reads.bytes + bytes > limitBytes.reads) return false;
-      this.#reads.add(call, bytes);
-      return true;
-    }
-    for (const oldest of this.#writes.calls.keys()) {
-      if (this.#writes.bytes + bytes <= limitBytes.writes) break;
-      oldest.abort();
-    }
-    this.#writes.add(call, bytes);
+    const pool = hold === Hold.READ ? this.#reads : this.#writes;
+    if (hold === Hold.READ && pool.usedBytes + bytes > pool.limitBytes) return false;
+    pool.set(call, bytes);
+    call.addEventListener('abort', () => pool.delete(call));
     return true;
   }
 

@@ -103,6 +103,7 @@ export class GroupLinks {
   #open(link: Link, { clusterId, peerAddresses }: Destination): GroupStream {
     const {
       settings: { clock },
+      memoryPlan,
       registry,
       closing,
     } = this.local.options;
@@ -115,6 +116,7 @@ export class GroupLinks {
     const sender = registry.clusterId;
     const stream = new GroupStream({
       ...{ address, clock, open: this.connect(address) },
+      limitBytes: memoryPlan.bytesFor('groupCalls'),
       header: { root: this.local.sharding?.rootClusterId ?? sender, sender, receiver: clusterId },
       onLeader: (leader): void => {
         if (calmMs(leader) < avoidedMs.asLeader) return;

@@ -20,7 +20,11 @@ export class RoutedFeed extends WatchFeed implements WatchSource {
     ...base: ConstructorParameters<typeof WatchFeed>
   ) {
     super(...base);
-    this.#copies = new WatchCopies(this.settings.pageBytes, queries.local.clock);
+    this.#copies = new WatchCopies(
+      this.settings.pageBytes,
+      queries.local.clock,
+      queries.local.options.memoryPlan,
+    );
   }
 
   /** The longest time for which an event has waited for another group. */

@@ -5,7 +5,10 @@
  */
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import type { Clock } from '../../runtime/clock.js';
-import { CopyPool, CopyShare } from './copy-memory.js';
+import { EvictingPool } from '../../runtime/evicting-pool.js';
+import { ampleMemory } from '../../runtime/memory-plan.js';
+import { WaitingPool } from '../../runtime/waiting-pool.js';
+import { CopyShare } from './copy-memory.js';
 
 /** These sizes are in pages of the watch settings. */
 const pagesOf = { openPolls: 64, shortestPoll: 1 / 16, heldEvents: 256 } as const;
@@ -17,16 +20,18 @@ interface Holder {
 
 export class WatchCopies {
   /** A group that is down must not take the turns of the others. */
-  readonly #turns = new Map<number, CopyPool>();
-  /** The watch whose events have not changed for longest comes first. */
-  readonly #holders = new Map<Holder, number>();
-  #heldBytes = 0;
+  readonly #turns = new Map<number, WaitingPool>();
+  readonly #held: EvictingPool<Holder>;
   #openPolls = 0;
 
   constructor(
     private readonly pageBytes: number,
     private readonly clock: Clock,
-  ) {}
+    plan = ampleMemory,
+  ) {
+    const limitBytes = Math.min(pagesOf.heldEvents * pageBytes, plan.bytesFor('spreadEvents'));
+    this.#held = new EvictingPool(limitBytes, (holder) => holder.dropHeld());
+  }
 
   async shortPoll<Response>(ask: (limitBytes: number) => Promise<Response>): Promise<Response> {
     this.#openPolls += 1;
@@ -40,7 +45,7 @@ export class WatchCopies {
 
   /** Does nothing if the signal aborts first. @param fetch must not wait for new changes */
   async inTurn(group: number, signal: CancelSignal, fetch: () => Promise<void>): Promise<void> {
-    const turns = this.#turns.get(group) ?? new CopyPool(longPollsOfGroup, this.clock);
+    const turns = this.#turns.get(group) ?? new WaitingPool(longPollsOfGroup, this.clock);
     this.#turns.set(group, turns);
     const turn = new CopyShare(() => turns, signal, signal);
     await turn
@@ -51,15 +56,6 @@ export class WatchCopies {
 
   /** Records what a watch holds now, and makes others drop their events if that is too much. */
   setHeld(holder: Holder, bytes: number): void {
-    const earlierBytes = this.#holders.get(holder) ?? 0;
-    if (bytes === earlierBytes) return;
-    this.#heldBytes += bytes - earlierBytes;
-    this.#holders.delete(holder);
-    if (bytes > earlierBytes)
-      for (const other of this.#holders.keys()) {
-        if (this.#heldBytes <= pagesOf.heldEvents * this.pageBytes) break;
-        other.dropHeld();
-      }
-    if (bytes > 0) this.#holders.set(holder, bytes);
+    if (bytes !== this.#held.bytesOf(holder)) this.#held.set(holder, bytes);
   }
 }

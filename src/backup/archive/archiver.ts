@@ -7,6 +7,7 @@ import { ExternalSort } from '../../nodejs/external-sort.js';
 import type { ChangeFollower } from '../../replica/change-follower.js';
 import type { Replica } from '../../replica/replica.js';
 import type { Logger } from '../../runtime/logger.js';
+import { ampleMemory } from '../../runtime/memory-plan.js';
 import { TimeSlices } from '../../runtime/time-slices.js';
 import type { StoreEvent } from '../../state/mvcc/chunk.js';
 import { rootGroup } from '../../state/shards/map.js';
@@ -27,9 +28,10 @@ const confirmationIntervalMs = 1000;
 const currentForMs = 3000;
 const retryMs = 1000;
 const warningIntervalMs = 60_000;
-/** A frame is closed at this size, and no changes are taken while four of them wait for the disk. */
-const frameLimitBytes = 4 * 2 ** 20;
-const waitingLimitBytes = 4 * frameLimitBytes;
+/** No changes are taken while this much waits for the disk. */
+const waitingLimitBytes = ampleMemory.bytesFor('archiveQueue');
+/** A frame is closed at this size. */
+const frameLimitBytes = waitingLimitBytes / 4;
 /** A frame has whole revisions. After a larger one, a new chain begins. */
 const revisionLimitBytes = 64 * 2 ** 20;
 

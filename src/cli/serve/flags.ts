@@ -1,6 +1,7 @@
 import { Option } from 'commander';
 import { formatAddress, isHttpUrl, parseAddress } from '../../rpc/address.js';
 import { parseGoDuration } from '../../runtime/go-duration.js';
+import { ampleMemory } from '../../runtime/memory-plan.js';
 import {
   bcryptCosts,
   defaultBackups,
@@ -38,7 +39,7 @@ const readPaths = ['barrier', 'log'] as const;
 export type ReadPath = (typeof readPaths)[number];
 
 const defaultLogLimitSlots = 16_384;
-const defaultLogLimitBytes = 16 * 2 ** 20;
+const defaultLogLimitBytes = ampleMemory.bytesFor('log');
 const deadPingsLimit = 1000;
 
 const parseListen = (text: string): string => formatAddress(parseAddress(text));

@@ -1,7 +1,8 @@
+import { ampleMemory } from '../../runtime/memory-plan.js';
 import { MemoryShares, type Holder } from './memory-shares.js';
 
-/** Of all prefixes. It leaves room for other writes among the long requests of a connection. */
-const totalLimitBytes = 8 * 2 ** 20;
+/** Of all prefixes. */
+const totalLimitBytes = ampleMemory.bytesFor('throttledWrites');
 /** Keeps the number of waiting writes below the limit of a `Pipeline` stream. */
 const leastWriteBytes = 2560;
 

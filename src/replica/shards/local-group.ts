@@ -19,6 +19,7 @@ import { anySignal } from '../../runtime/abort.js';
 import { Cancellation, type CancelSignal } from '../../runtime/cancellation.js';
 import type { Clock } from '../../runtime/clock.js';
 import { Listeners } from '../../runtime/events.js';
+import type { MemoryPlan } from '../../runtime/memory-plan.js';
 import { TimeSlices } from '../../runtime/time-slices.js';
 import { encodeCommand } from '../../state/codec/command.js';
 import type { KeyValueStateMachine } from '../../state/machine.js';
@@ -43,6 +44,7 @@ export interface LocalGroupOptions {
     ReplicaSettings,
     'clock' | 'random' | 'logger' | 'pieceBytes' | 'purgeDelayMs' | 'trace'
   >;
+  readonly memoryPlan: MemoryPlan;
   readonly state: KeyValueStateMachine;
   readonly registry: PeerRegistry;
   readonly log: Pick<ReplicatedLog<Result>, 'propose'>;

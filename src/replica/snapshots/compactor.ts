@@ -5,6 +5,7 @@ import type { Snapshotable, StateSnapshot } from '../../replicated-log/state-mac
 import type { Clock, Timer } from '../../runtime/clock.js';
 import type { Listeners } from '../../runtime/events.js';
 import type { Logger } from '../../runtime/logger.js';
+import { ampleMemory } from '../../runtime/memory-plan.js';
 import { NoSpaceError } from '../../storage/disk.js';
 import type { SnapshotFiles } from '../../storage/snapshots/files.js';
 import type { LogRecord } from '../../storage/wal/record.js';
@@ -18,7 +19,7 @@ export interface LogLimits {
   readonly bytes: number;
 }
 
-export const defaultLogLimits: LogLimits = { slots: 16_384, bytes: 16 * 1024 * 1024 };
+export const defaultLogLimits: LogLimits = { slots: 16_384, bytes: ampleMemory.bytesFor('log') };
 
 const checkIntervalMs = 100;
 /** After this long without a new slot, checks are this far apart, until the next slot is applied. */

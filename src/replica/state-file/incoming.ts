@@ -1,5 +1,6 @@
 import type { Slot } from '../../replicated-log/ids.js';
 import type { Clock } from '../../runtime/clock.js';
+import { ampleMemory } from '../../runtime/memory-plan.js';
 import { TableBatch } from '../../runtime/table.js';
 import { TimeSlices } from '../../runtime/time-slices.js';
 import type { KeyValueStateMachine } from '../../state/machine.js';
@@ -13,7 +14,7 @@ import { stateVersionOf } from '../../state/versions.js';
 import type { StateFile, StateFiles } from '../../storage/state-files.js';
 
 /** A larger state moves to a state file. */
-export const defaultStateMemoryBytes = 32 * 2 ** 20;
+export const defaultStateMemoryBytes = ampleMemory.bytesFor('state');
 
 /** Of `memoryBytes`. One batch is filled while another is written, and both fit into the memory that a table shares with its writer. */
 const batchShare = 3 / 8;

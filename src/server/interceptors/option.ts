@@ -1,7 +1,9 @@
 import type { ServerInterceptor } from '@grpc/grpc-js';
 import type { InjectFault, MethodHandler } from '../../grpc-server/call.js';
+import type { ServerPools } from '../../grpc-server/server.js';
 import { usableHeapBytes } from '../../nodejs/memory.js';
-import { defaultPoolBytes, Server } from '../../rpc/server.js';
+import { Server } from '../../rpc/server.js';
+import { MemoryPlan } from '../../runtime/memory-plan.js';
 import type { Given } from '../members.js';
 
 /** Options that apply to the calls that a server receives. */
@@ -20,16 +22,31 @@ type Guard = (path: string, handler: MethodHandler) => MethodHandler;
 export const hasInterceptors = ({ serverInterceptors = [] }: Given<IncomingCallOptions>): boolean =>
   serverInterceptors.length > 0;
 
+/** A server that clients do not use has its own sizes, because peers must not be slowed down or evicted. */
+type Callers = 'clients' | 'peers';
+
+function poolsFor(callers: Callers): ServerPools {
+  const plan = new MemoryPlan(usableHeapBytes());
+  const isForPeers = callers === 'peers';
+  return {
+    maxTotalCallBytes: plan.bytesFor(isForPeers ? 'peerServer' : 'openCalls'),
+    maxTotalRequestBytes: plan.bytesFor(isForPeers ? 'peerServer' : 'incompleteRequests'),
+    maxBacklogBytes: plan.bytesFor(isForPeers ? 'peerServer' : 'unreadResponses'),
+  };
+}
+
 /** Returns a function that creates servers. Loads the adapter for interceptors, and the code of all messages, only if it is needed. */
-export async function serverFactory(options: Given<IncomingCallOptions>): Promise<(guard?: Guard) => Server> {
+export async function serverFactory(
+  options: Given<IncomingCallOptions>,
+): Promise<(guard?: Guard, callers?: Callers) => Server> {
   const { injectFault, serverInterceptors = [] } = options;
-  const poolBytes = Math.min(defaultPoolBytes, usableHeapBytes() / 4);
-  if (!hasInterceptors(options)) return (guard) => new Server(injectFault, guard, poolBytes);
+  if (!hasInterceptors(options))
+    return (guard, callers = 'peers') => new Server(injectFault, guard, poolsFor(callers));
   const { intercepted } = await import('./handler.js');
-  return (guard) =>
+  return (guard, callers = 'peers') =>
     new Server(
       injectFault,
       (path, handler) => intercepted(path, guard?.(path, handler) ?? handler, serverInterceptors),
-      poolBytes,
+      poolsFor(callers),
     );
 }

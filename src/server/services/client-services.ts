@@ -14,6 +14,7 @@ import type { ReplicaStatus } from '../../replica/status.js';
 import type { HandlerHooks } from '../../rpc/handlers.js';
 import type { Server } from '../../rpc/server.js';
 import type { Logger } from '../../runtime/logger.js';
+import { ampleMemory } from '../../runtime/memory-plan.js';
 import type { ListenerTls } from '../../tls/listener.js';
 import type { Monitoring } from '../monitoring/monitoring.js';
 import { PeerCounters } from '../monitoring/peer-counters.js';
@@ -122,6 +123,7 @@ export async function serveClientServices(
     descriptors: await loadDescriptors(),
     access,
     clock: realClock,
+    memoryPlan: replica.memoryPlan ?? ampleMemory,
     onFailure: (error) => handlerHooks(logger).onFailure?.(error),
   });
   const peers = new PeerCounters(replica);

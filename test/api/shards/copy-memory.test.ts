@@ -8,6 +8,7 @@ import { relay } from '../../../src/api/shards/relay.js';
 import { notSent } from '../../../src/api/shards/group-stream.js';
 import { CallError } from '../../../src/rpc/call-error.js';
 import { Cancellation } from '../../../src/runtime/cancellation.js';
+import { ampleMemory, MemoryPlan } from '../../../src/runtime/memory-plan.js';
 import { ReadExpired } from '../../../src/runtime/table.js';
 import { TimeSlices } from '../../../src/runtime/time-slices.js';
 import { TooManyKeys } from '../../../src/state/request-memory.js';
@@ -52,7 +53,7 @@ describe('the memory for the responses of other groups', () => {
 
   beforeEach(() => {
     clock = new FakeClock();
-    memory = new CopyMemory(8 * mebibyte, clock);
+    memory = new CopyMemory(new MemoryPlan(32 * mebibyte), clock);
   });
 
   it('goes to the connections in turn, and not to calls that are cancelled or come later', async () => {
@@ -111,7 +112,7 @@ describe('the memory for the responses of other groups', () => {
   });
 
   it('is limited at the owner, where reads displace no write', () => {
-    const held = new HeldResponses();
+    const held = new HeldResponses(ampleMemory);
     const response = Buffer.alloc(mebibyte);
     const admitted = (hold: Hold) =>
       Array.from({ length: 140 }, () => new Cancellation()).filter((call) =>

@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { GroupCall_Hold as Hold } from '../../../gen/synod/group/v1/group.js';
 import { GroupStream } from '../../../src/api/shards/group-stream.js';
+import { ampleMemory } from '../../../src/runtime/memory-plan.js';
 import { Bandwidth } from '../../../src/sim/network/bandwidth.js';
 import { FakeClock } from '../../support/fake-clock.js';
 
@@ -10,6 +11,7 @@ describe('a stream to another group', () => {
     const link = new Bandwidth(8e6);
     const ignore = () => undefined;
     const stream = new GroupStream({
+      limitBytes: ampleMemory.bytesFor('groupCalls'),
       address: 'owner',
       header: { root: 'one', sender: 'one', receiver: 'two' },
       clock,
@@ -51,6 +53,7 @@ describe('a stream to another group', () => {
     const clock = new FakeClock();
     const ignore = () => undefined;
     const stream = new GroupStream({
+      limitBytes: ampleMemory.bytesFor('groupCalls'),
       address: 'owner',
       header: { root: 'one', sender: 'one', receiver: 'two' },
       clock,

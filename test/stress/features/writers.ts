@@ -2,8 +2,8 @@
 import { KVService, LeaseService } from '../../../gen/etcdserverpb/rpc.js';
 import { KVServiceService } from '../../../gen/synod/kv/v1/kv.js';
 import { LockService } from '../../../gen/v3lockpb/v3lock.js';
-import { waitingLimitBytes } from '../../../src/replica/request-queue.js';
 import { requestIdKey } from '../../../src/rpc/metadata.js';
+import { ampleMemory } from '../../../src/runtime/memory-plan.js';
 import { defaultSessionParameters, valueLimitBytes } from '../../../src/state/limits.js';
 import { put } from '../../api/etcd/etcd-client.js';
 import { heads } from '../../scenarios/random-choices.js';
@@ -41,7 +41,7 @@ const bursts: Feature = (load) =>
   load.repeat(async () => {
     const { random } = load;
     const value = Buffer.alloc(around(random, heads(random) ? shortLengths : longLengths), 'v');
-    const count = load.scaled(Math.min(4096, (1.5 * waitingLimitBytes) / value.length));
+    const count = load.scaled(Math.min(4096, (1.5 * ampleMemory.bytesFor('waitingRequests')) / value.length));
     const keyCount = pick(random, [1, count]);
     const prevKv = heads(random);
     const id = heads(random) ? random.hex(16) : undefined;

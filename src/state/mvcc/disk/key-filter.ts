@@ -4,12 +4,14 @@
  * and only as fast as lookups of missing keys make that worthwhile.
  */
 
+import { ampleMemory } from '../../../runtime/memory-plan.js';
+
 /** At this load, about 3 % of the missing keys still need a read. */
 const keysPerWord = 4;
 /** A new filter has room for so many times the present keys. */
 const growthFactor = 8;
 const leastWords = 4;
-const greatestWords = 2 ** 21;
+const greatestWords = ampleMemory.bytesFor('keyFilter') / Int32Array.BYTES_PER_ELEMENT;
 /** Reading so many rows in order takes as long as one lookup of a missing key. */
 const rowsPerMiss = 6;
 

@@ -1,0 +1,135 @@
+/**
+ * The sizes of all pools, queues and caches of a replica. Each has its own instance, so that a full one blocks no other, and neither
+ * applying nor the peers wait for memory that clients hold. They can all be full at once, so their sum must fit into the memory that
+ * docs/sizing.md asks for. From a heap of 256 MiB on, `everyReplica` takes at most twice the heap, and `someReplicas` once more.
+ *
+ * These sizes are local, and never decide the result of a command (R14, R25). Each pool admits a single request of any valid size.
+ *
+ * The sum leaves out garbage, a store that must stay in the heap, the excess of a single request or revision over its pool, and what each
+ * connection may hold regardless of the others (docs/limits.md). The queues of proposals hold only what the request queue has admitted.
+ */
+
+const mebibyte = 2 ** 20;
+const referenceHeapBytes = 256 * mebibyte;
+
+/** All sizes are in MiB. */
+interface Row {
+  /** The size with a heap of 256 MiB. It is proportional to the heap between `least` and `most`. */
+  readonly size: number;
+  /** Default: `size`. */
+  readonly least?: number;
+  readonly most: number;
+  /** How often the size counts in the sum. Default: once. */
+  readonly times?: number;
+}
+
+const fixed = (size: number): Row => ({ size, most: size });
+
+const everyReplica = {
+  /** Code, and the objects of an idle replica. */
+  program: fixed(48),
+
+  /** The default of `--state-memory-bytes`. Waiting changes and their commit take up to three times as much. */
+  state: { size: 16, least: 0, most: 32, times: 3 },
+  /** The deleted keys of one command, which are among those changes. */
+  tombstones: { size: 16, least: 0, most: Infinity, times: 0 },
+  /** The Bloom filter of the state file. */
+  keyFilter: fixed(8),
+  /** The default of `--log-limit-bytes`. A slow peer or a snapshot transfer lets the log grow to four times as much. */
+  log: { ...fixed(16), times: 4 },
+  /** Writes that wait for the disk at the leader. A follower accepts half as much again. */
+  diskQueue: { size: 16, most: 64, times: 1.5 },
+  /** Messages from and to peers, which the windows of the engines limit. */
+  peerMessages: fixed(16),
+  /** Each of the three pools of the server for peers. They only stop a faulty peer, because the others keep to their windows. */
+  peerServer: { size: 64, least: 0, most: 256, times: 0 },
+
+  /** The calls of all client connections. */
+  openCalls: { size: 16, most: 256 },
+  /** Partly received and paused requests. Two of the largest messages fit. */
+  incompleteRequests: { size: 24, most: 256 },
+  /** Responses that clients have not read. A deferred response for each open call fits, so one reading client is never disconnected. */
+  unreadResponses: { size: 40, most: 256 },
+  /** The same two for the JSON gateway. */
+  gatewayRequests: { size: 8, most: 128 },
+  gatewayResponses: { size: 16, most: 128 },
+
+  /** Requests in the request queue, as they were received. */
+  waitingRequests: { size: 32, most: 64 },
+  waitingRenewals: { size: 4, most: 16 },
+  /** Writes that wait for the write rate of a prefix. This leaves room for other writes among the long requests of a connection. */
+  throttledWrites: fixed(8),
+  /** Requests that wait for a leader. Renewals have a further quarter of this. */
+  leaderlessRequests: { size: 8, most: 64, times: 1.25 },
+  /** Requests of 1 KiB or more, until their response. This counts their encoded copy, because they also count where they wait. */
+  longRequests: { size: 256 / 9, least: 19, most: Infinity },
+
+  /** The keys that sorted lists, transactions and deletions hold. This is also the limit of one such request. */
+  largeRequests: { size: 64, least: 0, most: Infinity },
+  /** The same for requests of up to 256 KiB, so that they do not wait for long lists. */
+  pages: { size: 16, most: Infinity },
+  /** The cache of the number of keys that remain after a page. */
+  pageCounts: { size: 4, most: 16 },
+  /** Compacted changes that watches still need, of a store in the heap. Such a store needs no memory for `largeRequests`. */
+  watchedChanges: { size: 64, least: 32, most: 256, times: 0 },
+  /** Backups that are being sent, in each of the two formats. One counts as 16 MiB. */
+  backups: { size: 16, most: 64, times: 2 },
+} satisfies Record<string, Row>;
+
+/** These stay empty, or nearly so, unless a cluster uses the feature. */
+const someReplicas = {
+  /** The replicated limits of recorded responses, and of users and roles. The state version sets them, and they are only counted here. */
+  records: fixed(32 + 16 + 4),
+  /** Leases, of which a replica grants as many as it can list within `largeRequests`. */
+  leases: { size: 32, least: 0, most: Infinity },
+  /** With authentication, the cache of the permission checks of large leases. */
+  leaseChecks: fixed(16),
+  /** With an archive, the frames that wait for its disk. */
+  archiveQueue: fixed(16),
+
+  /** With shards, the open calls to another group. Each further group that is flooded adds as much. */
+  groupCalls: { size: 16, most: 74 },
+  /** Chunks of the responses that are passed on from other groups. */
+  relayedResponses: { size: 16, most: 32 },
+  /** Ranges over several groups, of up to 1 MiB. */
+  shortSpreadLists: { size: 8, most: 16 },
+  /** Longer ones. This is also the limit of one such range. */
+  longSpreadLists: { size: 64, least: 0, most: Infinity },
+  /** Events of other groups that watches cannot deliver yet. */
+  spreadEvents: { size: 8, most: 32 },
+  /** Responses that other groups have not begun to fetch. */
+  unfetchedReads: { size: 4, most: 16 },
+  unfetchedWrites: { size: 24, most: 128 },
+} satisfies Record<string, Row>;
+
+const table = { ...everyReplica, ...someReplicas };
+
+function bytesOf({ size, least = size, most }: Row, heapBytes: number): number {
+  const proportional = (size * heapBytes) / referenceHeapBytes;
+  return Math.floor(mebibyte * Math.min(most, Math.max(least, proportional)));
+}
+
+export class MemoryPlan {
+  constructor(private readonly heapBytes: number) {}
+
+  bytesFor(name: keyof typeof table): number {
+    return bytesOf(table[name], this.heapBytes);
+  }
+
+  /** What a replica of one group holds when all of its pools are full. */
+  get usualTotalBytes(): number {
+    return this.#sum(Object.values(everyReplica));
+  }
+
+  /** The same if it uses every feature. */
+  get totalBytes(): number {
+    return this.#sum(Object.values(table));
+  }
+
+  #sum(rows: readonly Row[]): number {
+    return rows.reduce((sum, row) => sum + (row.times ?? 1) * bytesOf(row, this.heapBytes), 0);
+  }
+}
+
+/** The greatest sizes. It serves for the fixed ones, and where the heap is not known. */
+export const ampleMemory = new MemoryPlan(Infinity);

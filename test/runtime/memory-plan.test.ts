@@ -1,0 +1,84 @@
+import { expect } from 'chai';
+import { waitingReplyBytes, queueLimitBytes } from '../../src/grpc-server/send-queue.js';
+import { callBytes } from '../../src/grpc-server/stream.js';
+import { maxOverrun } from '../../src/replica/snapshots/compactor.js';
+import { receiveLimitBytes, responseLimitBytes } from '../../src/rpc/channel.js';
+import { ampleMemory, MemoryPlan } from '../../src/runtime/memory-plan.js';
+import { authLimitBytes } from '../../src/state/auth/auth.js';
+import { recordedRepliesLimitBytes } from '../../src/state/limits.js';
+
+const mebibyte = 2 ** 20;
+
+describe('the memory plan', () => {
+  it('fits into the memory that the sizing page asks for, with every heap from 256 MiB on', () => {
+    for (let heapBytes = 256 * mebibyte; heapBytes <= 2 ** 36; heapBytes += 8 * mebibyte) {
+      const { usualTotalBytes, totalBytes } = new MemoryPlan(heapBytes);
+      expect(usualTotalBytes).to.be.within(heapBytes / 4, 2 * heapBytes);
+      expect(totalBytes).to.be.within(usualTotalBytes, 3 * heapBytes);
+    }
+  });
+
+  it('has the sums that the sizing page states', () => {
+    const sums = [256, 512, 4096].map((heap) => {
+      const { usualTotalBytes, totalBytes } = new MemoryPlan(heap * mebibyte);
+      return [usualTotalBytes, totalBytes].map((bytes) => Math.round(bytes / mebibyte));
+    });
+    expect(sums).to.deep.equal([
+      [510, 766],
+      [877, 1305],
+      [3399, 5317],
+    ]);
+  });
+
+  it('counts the limits that it does not set', () => {
+    const { ofSessions, ofRequestIds } = recordedRepliesLimitBytes;
+    expect(ampleMemory.bytesFor('records')).to.equal(ofSessions + ofRequestIds + authLimitBytes);
+    expect(maxOverrun, 'how often the log counts').to.equal(4);
+  });
+
+  it('has room for the largest single request with any heap', () => {
+    for (const heap of [64, 96, 128, 256, 300, 1024, 4096]) {
+      const plan = new MemoryPlan(heap * mebibyte);
+      expect(plan.bytesFor('largeRequests')).to.equal((heap * mebibyte) / 4);
+      expect(plan.bytesFor('longSpreadLists')).to.equal((heap * mebibyte) / 4);
+      expect(plan.bytesFor('incompleteRequests')).to.be.at.least(2 * receiveLimitBytes);
+      expect(plan.bytesFor('unreadResponses')).to.be.above(responseLimitBytes + queueLimitBytes);
+    }
+  });
+
+  it('has room in a small heap for a deferred response to each open call', () => {
+    const plan = new MemoryPlan(256 * mebibyte);
+    const deferredBytes = (plan.bytesFor('openCalls') / callBytes) * waitingReplyBytes;
+    expect(plan.bytesFor('unreadResponses')).to.be.above(deferredBytes + queueLimitBytes);
+  });
+
+  it('restricts no pool with the default heap of a large machine', () => {
+    const plan = new MemoryPlan(4096 * mebibyte);
+    const sizes = {
+      state: 32,
+      diskQueue: 64,
+      peerServer: 256,
+      openCalls: 256,
+      incompleteRequests: 256,
+      unreadResponses: 256,
+      gatewayRequests: 128,
+      gatewayResponses: 128,
+      waitingRequests: 64,
+      waitingRenewals: 16,
+      leaderlessRequests: 64,
+      longRequests: 455,
+      pages: 256,
+      pageCounts: 16,
+      watchedChanges: 256,
+      backups: 64,
+      groupCalls: 74,
+      relayedResponses: 32,
+      shortSpreadLists: 16,
+      spreadEvents: 32,
+      unfetchedReads: 16,
+      unfetchedWrites: 128,
+    };
+    for (const [name, size] of Object.entries(sizes))
+      expect(Math.floor(plan.bytesFor(name as keyof typeof sizes) / mebibyte), name).to.equal(size);
+  });
+});
