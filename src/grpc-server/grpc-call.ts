@@ -446,14 +446,19 @@ export class GrpcCall extends MessageStream implements ServerCall, FlowControl {
     this.close();
   }
 
-  /** Takes the next part when the client has taken the one before, so only one needs memory. */
+  /**
+   * Takes the next part when the client has taken the one before, so only one needs memory. The first long part is taken at once, because
+   * the queue must count it before it admits the next reply.
+   */
   private replyInParts(message: MessageInParts, trailers: readonly MetadataEntry[] = []): void {
     const { length, parts } = message;
     const iterator = parts[Symbol.iterator]();
+    let takenBytes = 0;
     const sendNext = (): void => {
       try {
         for (let turnBytes = 0; turnBytes < partsPerTurnBytes;) {
-          if (this.isFinished || this.awaitsData(sendNext)) return;
+          if (this.isFinished) return;
+          if (takenBytes >= smallMessageBytes && this.awaitsData(sendNext)) return;
           const part = iterator.next();
           if (part.done === true) {
             this.isWithinMessage = false;
@@ -466,6 +471,7 @@ export class GrpcCall extends MessageStream implements ServerCall, FlowControl {
             return;
           }
           turnBytes += part.value.length;
+          takenBytes += part.value.length;
           this.queueData(part.value);
         }
         setImmediate(sendNext);

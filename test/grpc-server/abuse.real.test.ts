@@ -237,6 +237,26 @@ describe('a client that abuses a connection', () => {
     }
   });
 
+  it('gets no more memory for replies that are encoded in parts', async () => {
+    const server = echoServer({ ...limits, maxBacklogBytes: 3_000_000 });
+    let encoded = 0;
+    function* parts() {
+      yield Buffer.alloc(10);
+      encoded += 1;
+      yield Buffer.alloc(1_000_000);
+    }
+    server.add('/large', {
+      request: 'single',
+      handle: (_message, call) => call.whenTaken(() => call.reply({ length: 1_000_010, parts: parts() })),
+    });
+    const client = new FrameClient(server, [preface, settings(setting.initialWindowSize, 100)]);
+    client.send(...Array.from({ length: 10 }, (_, index) => unaryRequest(2 * index + 1, '/large')));
+    await client.frame(frameType.data, 1);
+    client.send(frame(frameType.ping, 0, 0, Buffer.alloc(8)));
+    await client.frame(frameType.ping);
+    expect(encoded).to.equal(4);
+  });
+
   it('is disconnected if replies exceed the limit', async () => {
     const server = echoServer({ ...limits, maxUnsentBytes: 1_000_000 });
     server.add('/large', {
