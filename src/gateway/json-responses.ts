@@ -86,7 +86,8 @@ export class FieldConverter {
       if (field?.message !== undefined) {
         yield this.#opening(field);
         yield* piecesOf(field.message, reader, Number(value));
-      } else if (field?.fieldKind === 'list' && field.scalar === ScalarType.BYTES) {
+      } else if (field?.scalar === ScalarType.BYTES && (field.fieldKind === 'list' || value > partBytes)) {
+        // The library builds base64 character by character, which takes a tenth of a second for each MiB.
         yield* reader.load(Number(value));
         yield `${this.#opening(field)}"${Buffer.from(reader.bytes(Number(value))).toString('base64')}"`;
       } else if ((tag & 7) === varintType) this.#scalars.uint32(tag).uint64(value);
