@@ -48,10 +48,11 @@ export class Call {
       stream.on(event, (fields: IncomingHttpHeaders) => (this.#trailers = fields));
   }
 
-  write(message: Uint8Array): this {
+  /** @param missingBytes are announced, but not sent */
+  write(message: Uint8Array, missingBytes = 0): this {
     if (!this.stream.writable) return this;
     const prefix = Buffer.alloc(messagePrefixBytes);
-    prefix.writeUInt32BE(message.length, 1);
+    prefix.writeUInt32BE(message.length + missingBytes, 1);
     this.stream.write(Buffer.concat([prefix, message]));
     return this;
   }

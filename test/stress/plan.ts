@@ -8,12 +8,13 @@ import { changes } from './features/changes.js';
 import { limits } from './features/limits.js';
 import { methods } from './features/methods.js';
 import { operations } from './features/operations.js';
+import { pools } from './features/pools.js';
 import { readers } from './features/readers.js';
 import { watches } from './features/watches.js';
 import { writers } from './features/writers.js';
 import type { Feature } from './load.js';
 
-const companions = { ...watches, ...readers, ...writers, ...operations, methods, limits };
+const companions = { ...watches, ...readers, ...writers, ...operations, methods, limits, pools };
 const drawnCompanions = 4;
 
 export const featureNames = {
