@@ -19,7 +19,7 @@ function parseRows(text: string): string[] {
   throw new InvalidArgumentError(`Expected a list of ${rowNames.join(', ')}.`);
 }
 
-function parseSeconds(text: string): number {
+export function parsePositive(text: string): number {
   if (!/^[1-9]\d{0,5}$/.test(text)) throw new InvalidArgumentError('Expected a positive integer.');
   return Number(text);
 }
@@ -34,6 +34,12 @@ function parsePath(path: string): string {
   if (!existsSync(path)) throw new InvalidArgumentError('It does not exist.');
   return path;
 }
+
+/** The default is on a disk, which /tmp need not be. */
+export const dataDirOption = (): Option =>
+  new Option('--data-dir <dir>', 'parent of the data directories')
+    .argParser(parsePath)
+    .default(join(ownCheckout, 'build'), 'build');
 
 /** Exits the process on a usage error. */
 export const parseOptions = (commandArguments: readonly string[]): Options =>
@@ -51,13 +57,8 @@ export const parseOptions = (commandArguments: readonly string[]): Options =>
         .argParser(parseRows)
         .default(rowNames, 'all'),
     )
-    .option('--seconds <count>', 'repeat the rows for this time; each runs at least once', parseSeconds, 290)
-    .addOption(
-      // The default is on a disk, which /tmp need not be.
-      new Option('--data-dir <dir>', 'parent of the data directories')
-        .argParser(parsePath)
-        .default(join(ownCheckout, 'build'), 'build'),
-    )
+    .option('--seconds <count>', 'repeat the rows for this time; each runs at least once', parsePositive, 290)
+    .addOption(dataDirOption())
     .option('--page <file>', 'replace the results in this page', parsePath)
     .parse(commandArguments, { from: 'user' })
     .opts<Options>();

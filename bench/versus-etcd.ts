@@ -107,9 +107,7 @@ async function main(): Promise<void> {
   if (page !== undefined) writeFileSync(page, withReport(readFileSync(page, 'utf8'), report));
 }
 
-process.once('exit', () => workspace.close());
-process.once('SIGINT', () => process.exit(130));
-process.once('SIGTERM', () => process.exit(143));
+workspace.closeAtExit();
 try {
   await main();
 } catch (error) {

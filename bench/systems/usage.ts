@@ -1,5 +1,6 @@
 import type { ChildProcess } from 'node:child_process';
-import { readFileSync } from 'node:fs';
+import { readdirSync, readFileSync, statSync } from 'node:fs';
+import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 /** Linux counts processor time in this unit, on all common machines. */
@@ -31,6 +32,27 @@ const procFile = ({ pid = 0 }: ChildProcess, name: string): string =>
 
 export const cpuSecondsOf = (processes: readonly ChildProcess[]): number =>
   processes.reduce((sum, child) => sum + cpuSeconds(procFile(child, 'stat')), 0);
+
+export interface Resources {
+  readonly anonymousBytes: number;
+  readonly descriptors: number;
+  readonly files: number;
+  readonly fileBytes: number;
+}
+
+/** What a running member holds at present. */
+export function resourcesOf(child: ChildProcess, dataDirectory: string): Resources {
+  const files = readdirSync(dataDirectory, { recursive: true, encoding: 'utf8' })
+    // The member can delete a file meanwhile.
+    .map((name) => statSync(join(dataDirectory, name), { throwIfNoEntry: false }))
+    .filter((file) => file !== undefined);
+  return {
+    anonymousBytes: residentMemory(procFile(child, 'status')).anonymousBytes,
+    descriptors: readdirSync(`/proc/${child.pid ?? 0}/fd`).length,
+    files: files.length,
+    fileBytes: files.reduce((sum, { size }) => sum + size, 0),
+  };
+}
 
 const sampleIntervalMs = 100;
 

@@ -68,6 +68,12 @@ export class Workspace {
     return behind;
   }
 
+  closeAtExit(): void {
+    process.once('exit', () => this.close());
+    process.once('SIGINT', () => process.exit(130));
+    process.once('SIGTERM', () => process.exit(143));
+  }
+
   /** Synchronous, so that it completes in a signal handler too. */
   close(): void {
     for (const child of this.#processes) child.kill('SIGKILL');

@@ -138,6 +138,7 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
     { command: /^make test TEST=|mocha/, replace: { '**': 'acceptor*' }, prints: /[1-9]\d* passing/ },
     { command: /^make (test|interop)/, notRun: 'CI consists of these' },
     { command: 'make stress', notRun: 'a seed takes minutes; CI runs a short one' },
+    { command: 'make endurance', notRun: 'it takes an hour' },
     { command: 'make compat', notRun: 'it builds each release; make test-real runs its short form' },
     { command: 'make deploy-test', notRun: 'it needs root, and downloads Debian' },
     { command: 'make apps', notRun: 'it downloads the applications' },
