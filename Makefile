@@ -292,19 +292,17 @@ fuzz: build-tests ## send random messages to all services of a cluster; SEED=, C
 stress: build-tests ## drive real replicas with a small heap hard; ARGS=--help
 	node build/test/stress/run.js $(ARGS)
 
-# Runs a program of bench/, and so its replicas, on the Node.js of the release. The bytecode fits that version only meanwhile.
-define on_release_node
-@PATH=$(CURDIR)/build/node/bin:$$PATH $(MAKE) --silent code-cache
-PATH=$(CURDIR)/build/node/bin:$$PATH node build/bench/$(1).js $(ARGS)
-@$(MAKE) --silent code-cache
-endef
+# The rest of a command runs on the Node.js of the release, with its bytecode. The exit restores the bytecode of the usual one.
+on_release_node = trap "PATH='$$PATH' $(MAKE) --silent code-cache" EXIT; PATH=$(CURDIR)/build/node/bin:$$PATH; $(MAKE) --silent code-cache;
 
 bench: build-tests build/go/.built node ## compare the speed of Synod and etcd; ARGS='--baseline DIR' compares two builds; needs Go and micromamba
-	$(call on_release_node,versus-etcd)
+	@$(on_release_node) \
+	  node build/bench/versus-etcd.js $(ARGS)
 
 .PHONY: endurance
 endurance: build-tests node ## check for an hour that memory, descriptors and files do not grow; ARGS=--help; needs micromamba
-	$(call on_release_node,endurance)
+	@$(on_release_node) \
+	  node build/bench/endurance.js $(ARGS)
 
 .PHONY: test-bench
 test-bench: build-tests build/go/.built ## check that each row of the benchmark can be measured; run it alone

@@ -10,7 +10,7 @@ import { programIn, synod } from './systems/synod.js';
 import { cpuSecondsOf, untilIdle } from './systems/usage.js';
 import { outputOf, Workspace } from './systems/workspace.js';
 
-// Measures what docs/performance.md reports of `synod du` and the archive: node build/bench/operations.js [du] [archive]
+// Measures `synod du` and the archive: node build/bench/operations.js [du] [archive]
 
 const rounds = 3;
 let workspace: Workspace;

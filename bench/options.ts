@@ -1,6 +1,7 @@
 import { Command, InvalidArgumentError, Option } from 'commander';
-import { existsSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { withReport } from './report.js';
 import { ownCheckout } from './systems/programs.js';
 import { programIn } from './systems/synod.js';
 import { rowNames } from './workloads.js';
@@ -9,14 +10,23 @@ export interface Options {
   readonly baseline?: string;
   readonly only: readonly string[];
   readonly seconds: number;
+  readonly scale: number;
   readonly dataDir: string;
   readonly page?: string;
 }
 
+const names = [...rowNames, 'failover', 'bulk'];
+
 function parseRows(text: string): string[] {
-  const names = text.split(',');
-  if (names.every((name) => rowNames.includes(name))) return names;
-  throw new InvalidArgumentError(`Expected a list of ${rowNames.join(', ')}.`);
+  const selected = text.split(',');
+  if (selected.every((name) => names.includes(name))) return selected;
+  throw new InvalidArgumentError(`Expected a list of ${names.join(', ')}.`);
+}
+
+function parseScale(text: string): number {
+  const scale = Number(text);
+  if (scale > 0 && scale <= 1) return scale;
+  throw new InvalidArgumentError('Expected a number above 0 and up to 1.');
 }
 
 export function parsePositive(text: string): number {
@@ -32,6 +42,16 @@ function parseCheckout(directory: string): string {
 
 function parsePath(path: string): string {
   if (!existsSync(path)) throw new InvalidArgumentError('It does not exist.');
+  return path;
+}
+
+function parsePage(path: string): string {
+  const page = readFileSync(parsePath(path), 'utf8');
+  try {
+    withReport(page, '');
+  } catch {
+    throw new InvalidArgumentError('It has no markers for the results.');
+  }
   return path;
 }
 
@@ -53,12 +73,18 @@ export const parseOptions = (commandArguments: readonly string[]): Options =>
       parseCheckout,
     )
     .addOption(
-      new Option('--only <rows>', `run these rows and those that they need: ${rowNames.join(', ')}`)
+      new Option('--only <rows>', `run these rows and those that they need: ${names.join(', ')}`)
         .argParser(parseRows)
-        .default(rowNames, 'all'),
+        .default(names, 'all'),
     )
-    .option('--seconds <count>', 'repeat the rows for this time; each runs at least once', parsePositive, 290)
+    .option(
+      '--seconds <count>',
+      'begin further passes for this time; there are at least two',
+      parsePositive,
+      200,
+    )
+    .option('--scale <factor>', 'shrink the data and the work, to test the benchmark itself', parseScale, 1)
     .addOption(dataDirOption())
-    .option('--page <file>', 'replace the results in this page', parsePath)
+    .option('--page <file>', 'replace the results in this page', parsePage)
     .parse(commandArguments, { from: 'user' })
     .opts<Options>();

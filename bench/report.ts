@@ -1,17 +1,26 @@
 import type { Measured } from './load/slices.js';
-import { median } from './statistics.js';
+import { median, summarize } from './statistics.js';
 import type { Memory } from './systems/usage.js';
 import type { Row } from './workloads.js';
 
-/** What one round has measured for one row and one system. */
+/** What one pass has measured for one row and one system. */
 export type Sample = Measured & Memory;
 
-/** The results of one system. Each list has an entry for each round. */
 export interface Results {
   readonly name: string;
+  /** An entry for each pass. */
   readonly samples: Map<Row, Sample[]>;
-  readonly pausesMs: number[];
+  /** By election timeout, an entry for each kill. */
+  readonly pausesMs: Map<number, number[]>;
+  /** By the title of the operation. */
+  readonly bulkSeconds: Map<string, number>;
 }
+
+export const noResults = (): Omit<Results, 'name'> => ({
+  samples: new Map(),
+  pausesMs: new Map(),
+  bulkSeconds: new Map(),
+});
 
 type Figure = (samples: readonly Sample[]) => number;
 
@@ -29,17 +38,24 @@ const formatted = (value: number): string =>
   value < 100 ? value.toFixed(1) : Math.round(value).toLocaleString('en-US');
 const marked = (text: string, isWorse: boolean): string => (isWorse ? `**${text}**` : text);
 
+const coldOf = (passes: readonly Sample[]): Sample[] => passes.slice(0, 1);
+/** The later half of the passes, or none if there is only one. */
+const warmOf = (passes: readonly Sample[]): Sample[] => passes.slice(Math.ceil(passes.length / 2));
+
 function cellsOf({ title, load }: Row, own: readonly Sample[], other: readonly Sample[]): string[] {
-  const both = (figure: Figure): string => `${formatted(figure(own))} / ${formatted(figure(other))}`;
-  const cost = (figure: Figure): string => marked(both(figure), figure(own) > figure(other));
-  const ratio = perSecond(own) / perSecond(other);
-  const ofRounds = own.map((sample, round) => perSecond([sample]) / perSecond(other.slice(round, round + 1)));
-  const range =
-    own.length === 1 ? '' : ` (${Math.min(...ofRounds).toFixed(2)}–${Math.max(...ofRounds).toFixed(2)})`;
-  const rates = [both(perSecond), marked(ratio.toFixed(2), ratio < 1) + range];
+  const shownOf = own.length > 1 ? warmOf : coldOf;
+  const both = (figure: Figure): string =>
+    `${formatted(figure(shownOf(own)))} / ${formatted(figure(shownOf(other)))}`;
+  const cost = (figure: Figure): string =>
+    marked(both(figure), figure(shownOf(own)) > figure(shownOf(other)));
+  const ratioOf = (select: typeof warmOf): string => {
+    const ratio = perSecond(select(own)) / perSecond(select(other));
+    return marked(ratio.toFixed(2), ratio < 1);
+  };
+  const rates = [both(perSecond), own.length > 1 ? ratioOf(warmOf) : '–', ratioOf(coldOf)];
   return [
     title,
-    ...(load.isPaced === true ? ['–', '–'] : rates),
+    ...(load.isPaced === true ? ['–', '–', '–'] : rates),
     cost(cpuMicroseconds),
     load.workload === 'idle' ? '–' : cost(p99Ms),
     cost(anonymousMiB),
@@ -57,28 +73,60 @@ function tableOf(head: readonly string[], rows: readonly (readonly string[])[]):
   return [head, rule, ...rows].map((cells) => `| ${cells.map(padded).join(' | ')} |`).join('\n');
 }
 
-export function reportOf(own: Results, other: Results): string {
+function paragraphsOfRows(own: Results, other: Results): string[] {
+  if (own.samples.size === 0) return [];
   const head = [
     'Operation',
     'Per second',
-    'Ratio (rounds)',
+    'Warm',
+    'Cold',
     'CPU time, µs',
     'p99, ms',
-    'Anonymous, MiB',
+    'Anon., MiB',
     'Mapped, MiB',
   ];
   const rows = [...own.samples].map(([row, samples]) => cellsOf(row, samples, other.samples.get(row) ?? []));
-  const pauseOf = ({ name, pausesMs }: Results): string => `${formatted(median(pausesMs))} ms with ${name}`;
-  const paragraphs = [
-    `Figures are ${own.name} / ${other.name}, and bold where ${other.name} is better.`,
+  const passes = Math.max(...[...own.samples.values()].map(({ length }) => length));
+  return [
+    `Figures are ${own.name} / ${other.name}, and bold where ${other.name} is better. Number of passes: ${passes}.`,
     tableOf(head, rows),
   ];
-  if (own.pausesMs.length > 0)
-    paragraphs.push(
-      `After \`kill -9\` of the leader, writes pause for ${pauseOf(own)} and ${pauseOf(other)}.`,
-    );
-  return paragraphs.join('\n\n');
 }
+
+function paragraphsOfPauses(own: Results, other: Results): string[] {
+  const [first] = own.pausesMs.values();
+  if (first === undefined) return [];
+  const cellOf = ({ pausesMs }: Results, timeoutMs: number): string => {
+    const { median, lowest, highest } = summarize(pausesMs.get(timeoutMs) ?? []);
+    return `${formatted(median)} (${formatted(lowest)}–${formatted(highest)})`;
+  };
+  const rows = [...own.pausesMs.keys()].map((timeoutMs) => [
+    `${timeoutMs.toLocaleString('en-US')} ms`,
+    cellOf(own, timeoutMs),
+    cellOf(other, timeoutMs),
+  ]);
+  return [
+    `After \`kill -9\` of the leader, writes pause for these times (median and range of ${first.length}). ` +
+      'The default timeout is 100 ms in Synod, and 1,000 ms in etcd.',
+    tableOf(['Election timeout', `${own.name}, ms`, `${other.name}, ms`], rows),
+  ];
+}
+
+function paragraphsOfBulk(own: Results, other: Results): string[] {
+  if (own.bulkSeconds.size === 0) return [];
+  const rows = [...own.bulkSeconds].map(([title, seconds]) => {
+    const otherSeconds = other.bulkSeconds.get(title);
+    if (otherSeconds === undefined) return [title, formatted(seconds), '–', '–'];
+    const ratio = seconds / otherSeconds;
+    return [title, formatted(seconds), formatted(otherSeconds), marked(ratio.toFixed(2), ratio > 1)];
+  });
+  return [tableOf(['One member with 1 GB', `${own.name}, s`, `${other.name}, s`, 'Ratio of times'], rows)];
+}
+
+export const reportOf = (own: Results, other: Results): string =>
+  [paragraphsOfRows, paragraphsOfPauses, paragraphsOfBulk]
+    .flatMap((paragraphsOf) => paragraphsOf(own, other))
+    .join('\n\n');
 
 const begin = '<!-- results: written by make bench -->';
 const end = '<!-- end of results -->';

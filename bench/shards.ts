@@ -22,7 +22,7 @@ import type { Cluster } from './systems/system.js';
 import { cpuSecondsOf, untilIdle } from './systems/usage.js';
 import { outputOf, stop, Workspace } from './systems/workspace.js';
 
-// Measures what docs/performance.md reports of shards: node build/bench/shards.js [cpu] [disk] [passed-on] [move] [large-move] [reads] [idle] [root] [scaling] [growth]
+// Measures groups and moves: node build/bench/shards.js [cpu] [disk] [passed-on] [move] [large-move] [reads] [idle] [root] [scaling] [growth]
 
 type Group = Pick<Cluster, 'ports' | 'processes'>;
 

@@ -1,116 +1,93 @@
 /**
- * `make bench`. Alternating slices of load cancel the drift of the machine, but not the luck of a process, such as the code
- * that V8 has optimized. The benchmark therefore repeats the rows in rounds, each with new clusters.
+ * `make bench`. Measures one part after the other, each on new clusters. A run is long, so a part that fails costs only its own
+ * figures, and the page is written after each part.
  */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { cpus, totalmem } from 'node:os';
 import { join } from 'node:path';
-import { pauseAfterKill } from './load/pause.js';
-import { runSlices } from './load/slices.js';
 import { parseOptions } from './options.js';
-import { reportOf, withReport, type Results } from './report.js';
+import { measureBulk } from './parts/bulk.js';
+import { measureFailover } from './parts/failover.js';
+import { note, type Run } from './parts/run.js';
+import { measureSeries } from './parts/series.js';
+import { noResults, reportOf, withReport } from './report.js';
 import { measureSyncMs } from './systems/disk.js';
 import { etcd } from './systems/etcd.js';
-import { installKubernetes, withApiServer } from './systems/kubernetes.js';
+import { installKubernetes } from './systems/kubernetes.js';
 import { goProgram, ownCheckout, run } from './systems/programs.js';
 import { programIn, synod } from './systems/synod.js';
-import type { System } from './systems/system.js';
-import { peakMemoryDuring } from './systems/usage.js';
 import { Workspace } from './systems/workspace.js';
-import { preload, selectSeries, type Row, type Series } from './workloads.js';
+import { selectSeries } from './workloads.js';
 
-type Subject = System & Results;
-
-const options = parseOptions(process.argv.slice(2));
-const workspace = new Workspace(options.dataDir);
-const certificates = join(workspace.directory, 'tls');
-
-/** How long each row took when it last ran. */
-const rowSeconds = new Map<Row, number>();
-
-/** Each row runs once, however long that takes. */
-function hasTimeFor(row: Row): boolean {
-  const seconds = rowSeconds.get(row);
-  return seconds === undefined || process.uptime() + seconds < options.seconds;
+interface Part {
+  readonly name: string;
+  readonly measure: (run: Run) => Promise<void>;
 }
 
-/** Returns false if the time ran out. */
-async function runSeries(
-  subjects: readonly Subject[],
-  { hasTls, roundTripMs, rows }: Series,
-): Promise<boolean> {
-  if (!rows.slice(0, 1).every(hasTimeFor)) return false;
-  const directory = mkdtempSync(join(workspace.directory, 'data-'));
-  const clusters = await Promise.all(
-    subjects.map((subject) =>
-      subject.start(join(directory, subject.name), hasTls ? certificates : undefined, roundTripMs),
-    ),
-  );
-  const firstPreloaded = rows.find(({ isCold }) => isCold !== true);
-  for (const row of rows) {
-    if (!hasTimeFor(row)) return false;
-    const beganSeconds = process.uptime();
-    console.error(`${beganSeconds.toFixed(0).padStart(4)} s  ${row.name}`);
-    if (row === firstPreloaded) await runSlices(workspace, clusters, preload);
-    const targets =
-      row.load.workload === 'kubernetes'
-        ? await Promise.all(clusters.map((cluster) => withApiServer(workspace, cluster)))
-        : clusters;
-    const running = runSlices(workspace, targets, row.load);
-    const peaks = await Promise.all(clusters.map(({ processes }) => peakMemoryDuring(running, processes)));
-    for (const [index, measured] of (await running).entries()) {
-      const samples = subjects[index]?.samples;
-      const peak = peaks[index];
-      if (peak !== undefined) samples?.set(row, [...(samples.get(row) ?? []), { ...measured, ...peak }]);
-    }
-    rowSeconds.set(row, process.uptime() - beganSeconds);
-  }
-  // The failover follows the idle seconds, when no work of an earlier row is left.
-  if (rows.at(-1)?.load.workload === 'idle') {
-    const pausesMs = await Promise.all(clusters.map(pauseAfterKill));
-    for (const [index, pauseMs] of pausesMs.entries()) subjects[index]?.pausesMs.push(pauseMs);
-  }
-  await workspace.stopAll();
-  rmSync(directory, { recursive: true });
-  return true;
-}
+const { baseline, only, page, scale, seconds, dataDir } = parseOptions(process.argv.slice(2));
+const workspace = new Workspace(dataDir);
 
-async function runRounds(subjects: readonly Subject[]): Promise<void> {
-  for (let round = 1; selectSeries(options.only, round).length > 0; round += 1) {
-    // The first slice of a row also warms up the client, so the systems take turns in getting it.
-    const order = round % 2 === 1 ? subjects : subjects.toReversed();
-    for (const series of selectSeries(options.only, round)) if (!(await runSeries(order, series))) return;
-  }
-}
+const parts: readonly Part[] = [
+  ...selectSeries(only, scale).map((series) => ({
+    name: series.rows.map(({ name }) => name).join(),
+    measure: (run: Run) => measureSeries(run, series),
+  })),
+  ...[
+    { name: 'failover', measure: measureFailover },
+    { name: 'bulk', measure: measureBulk },
+  ].filter(({ name }) => only.includes(name)),
+];
+
+const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error));
 
 const describeMachine = (): string =>
   `${cpus().length} CPUs (${cpus()[0]?.model.trim() ?? 'unknown model'}) and ${(totalmem() / 2 ** 30).toFixed(0)} GiB of memory, ` +
   `and writes and syncs 4 KiB in ${measureSyncMs(workspace.directory).toFixed(2)} ms`;
 
-async function main(): Promise<void> {
-  const { baseline, only, page } = options;
-  const subjectOf = (system: System): Subject => ({ ...system, samples: new Map(), pausesMs: [] });
-  const own = subjectOf(synod(workspace));
-  const other = subjectOf(
-    baseline === undefined ? etcd(workspace, goProgram('etcd')) : synod(workspace, 'baseline', baseline),
-  );
-  const versions = [own, other].map(({ name, version }) => `${name} ${version}`);
+/** Returns whether all parts have succeeded. */
+async function main(): Promise<boolean> {
+  const ownSystem = synod(workspace);
+  const otherSystem =
+    baseline === undefined ? etcd(workspace, goProgram('etcd')) : synod(workspace, 'baseline', baseline);
+  const own = { ...ownSystem, ...noResults() };
+  const other = { ...otherSystem, ...noResults() };
+  const versions = [`${own.name} ${own.version}`, `${other.name} ${other.version}`];
   if (only.includes('kubernetes')) versions.push(installKubernetes());
+  const certificates = join(workspace.directory, 'tls');
   run(process.execPath, [programIn(ownCheckout), 'certs', certificates]);
   const machine = describeMachine();
-  await runRounds([own, other]);
-  await workspace.stopAll();
-  const report =
-    `${reportOf(own, other)}\n\nMeasured on ${new Date().toISOString().slice(0, 10)} in ${process.uptime().toFixed(0)} s, ` +
-    `with ${versions.join(', ')} and Node.js ${process.version}.\nThe machine has ${machine}.`;
-  console.log(`\n${report}`);
-  if (page !== undefined) writeFileSync(page, withReport(readFileSync(page, 'utf8'), report));
+  const unfinished = new Set(parts.map(({ name }) => name));
+
+  const report = (): string =>
+    [
+      reportOf(own, other),
+      ...(scale < 1 ? [`All sizes were scaled by ${scale}.`] : []),
+      ...(unfinished.size > 0 ? [`Not finished: \`--only ${[...unfinished].join()}\``] : []),
+      `Measured on ${new Date().toISOString().slice(0, 10)} in ${process.uptime().toFixed(0)} s, ` +
+        `with ${versions.join(', ')} and Node.js ${process.version}.\nThe machine has ${machine}.`,
+    ].join('\n\n');
+  process.once('exit', () => console.log(`\n${report()}`));
+
+  for (const { name, measure } of parts) {
+    const directory = mkdtempSync(join(workspace.directory, 'data-'));
+    try {
+      await measure({ workspace, subjects: [own, other], directory, certificates, scale, seconds });
+      unfinished.delete(name);
+    } catch (error) {
+      note(`failed: ${messageOf(error)}`);
+    }
+    await workspace.stopAll();
+    rmSync(directory, { recursive: true });
+    if (page !== undefined) writeFileSync(page, withReport(readFileSync(page, 'utf8'), report()));
+  }
+  return unfinished.size === 0;
 }
 
 workspace.closeAtExit();
 try {
-  await main();
+  // A failed part can leave clients that still retry.
+  if (!(await main())) process.exit(1);
 } catch (error) {
-  console.error(`\n${error instanceof Error ? error.message : String(error)}`);
+  console.error(`\n${messageOf(error)}`);
   process.exit(1);
 }

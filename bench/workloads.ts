@@ -6,10 +6,10 @@ export interface Row {
   readonly title: string;
   /** The row that must run first, because it writes the keys of this one or warms up the cluster. */
   readonly after?: string;
-  /** Whether only the first round has the row, which leaves more time for the rates that vary most. */
-  readonly runsOnce?: boolean;
-  /** Whether the row runs before the `preload`. Such rows come first in their series. */
-  readonly isCold?: boolean;
+  /** A series runs its rows in this order: once on the new clusters, once after the preload, and then in passes. */
+  readonly stage: 'new' | 'preloaded' | 'passes';
+  /** Makes the load a sustained one: it begins with so many slices that do not count, and its memory is the mean. */
+  readonly warmUpSlices?: number;
   readonly load: Load;
 }
 
@@ -21,152 +21,201 @@ export interface Series {
   readonly rows: readonly Row[];
 }
 
+/** Applies `--scale` to a number of slices or keys. */
+type Scaled = (count: number) => number;
+
+const scaledBy =
+  (scale: number): Scaled =>
+  (count) =>
+    Math.ceil(count * scale);
+
 /** These 100 MB exceed what Synod keeps in memory, so the rows after them use a state file. */
-export const preload: Load = {
+export const preloadOf = (scale: number): Load => ({
   workload: 'put',
   slices: 1,
-  count: 25_000,
+  count: scaledBy(scale)(25_000),
   prefix: '/preloaded/',
   valueBytes: 4096,
-};
+});
 
-const slices = 32;
-const small = { slices, prefix: '/small/', keys: 16_000 };
-const large = { slices, prefix: '/large/', keys: 12_000, valueBytes: 4096 };
-const firstPuts: Load = { workload: 'put', slices, count: 500, prefix: '/first/' };
+/** The settings of a load that uses the keys which these puts have written. */
+const keysOf = (puts: Load): Load => ({ ...puts, keys: puts.slices * puts.count });
 
-const plainRows: readonly Row[] = [
-  { name: 'put-cold', title: 'Put on a new cluster', isCold: true, load: firstPuts },
-  {
-    name: 'put',
-    title: 'Put',
-    after: 'put-cold',
-    load: { ...small, workload: 'put', count: small.keys / slices },
-  },
-  {
-    name: 'put-1',
-    title: 'Put, one client',
-    after: 'put',
-    load: { workload: 'put', slices: 60, count: 16, clients: 1, prefix: '/one/' },
-  },
-  { name: 'get', title: 'Get', after: 'put', load: { ...small, workload: 'get', count: 750 } },
-  {
-    name: 'put-4k',
-    title: 'Put, 4 KiB',
-    after: 'put',
-    load: { ...large, workload: 'put', count: large.keys / slices },
-  },
-  {
-    name: 'update',
-    title: 'Conditional update, 4 KiB',
-    after: 'put-4k',
-    load: { ...large, workload: 'update', slices: 24, count: 320 },
-  },
-  {
-    name: 'get-4k',
-    title: 'Get, 4 KiB',
-    after: 'put-4k',
-    load: { ...large, workload: 'get', slices: 40, count: 500 },
-  },
-  {
-    name: 'pages',
-    title: 'Page of 500 keys, 4 KiB',
-    after: 'put-4k',
-    load: { ...large, workload: 'pages', slices: 56, count: 3 },
-  },
-  {
-    name: 'watch-5k',
-    title: 'Event, 5,000 watched keys',
-    after: 'put',
-    load: { workload: 'watch', slices, count: 80, clients: 8, keys: 5000, prefix: '/watched/' },
-  },
-  {
-    name: 'watch-1k',
-    runsOnce: true,
-    title: 'Event, 1,000 watchers of a key',
-    after: 'put',
-    load: { workload: 'fan-out', slices: 4, count: 6, keys: 1000, prefix: '/popular/', isPaced: true },
-  },
-  {
-    name: 'light',
-    runsOnce: true,
-    title: 'Put and get every 10 ms',
-    after: 'put',
-    load: { workload: 'light', slices: 10, count: 20, prefix: '/light/', isPaced: true },
-  },
-  {
-    name: 'idle',
-    runsOnce: true,
-    title: 'Idle second',
-    after: 'put',
-    load: { workload: 'idle', slices: 2, count: 1, isPaced: true },
-  },
-];
+const firstPutsOf = (scaled: Scaled): Load => ({
+  workload: 'put',
+  slices: scaled(32),
+  count: 500,
+  prefix: '/first/',
+});
+
+function saturatedSeries(scaled: Scaled): Series {
+  const putsOf = (valueBytes: number, slices: number, count: number): Load => ({
+    workload: 'put',
+    slices: scaled(slices),
+    count,
+    prefix: `/${valueBytes}/`,
+    valueBytes,
+  });
+  const getsOf = (puts: Load, slices: number, count: number): Load => ({
+    ...keysOf(puts),
+    workload: 'get',
+    slices: scaled(slices),
+    count,
+  });
+  const row = (name: string, title: string, after: string, load: Load): Row => ({
+    name,
+    title,
+    after,
+    stage: 'passes',
+    load,
+  });
+  const puts256 = putsOf(256, 32, 500);
+  const puts4k = putsOf(4096, 32, 375);
+  const puts32k = putsOf(32_000, 12, 150);
+  const puts500k = { ...putsOf(500_000, 10, 16), clients: 8 };
+  const rows: Row[] = [
+    { name: 'put-cold', title: 'Put on a new cluster', stage: 'new', load: firstPutsOf(scaled) },
+    row('put', 'Put', 'put-cold', puts256),
+    row('put-1', 'Put, one client', 'put', { ...putsOf(256, 60, 16), clients: 1, prefix: '/one/' }),
+    row('get', 'Get', 'put', getsOf(puts256, 32, 750)),
+    row('put-4k', 'Put, 4 KiB', 'put', puts4k),
+    row('update', 'Conditional update, 4 KiB', 'put-4k', {
+      ...keysOf(puts4k),
+      workload: 'update',
+      slices: scaled(24),
+      count: 320,
+    }),
+    row('get-4k', 'Get, 4 KiB', 'put-4k', getsOf(puts4k, 40, 500)),
+    row('pages', 'Page of 500 keys, 4 KiB', 'put-4k', {
+      ...keysOf(puts4k),
+      workload: 'pages',
+      slices: scaled(56),
+      count: 3,
+    }),
+    row('watch-5k', 'Event, 5,000 watched keys', 'put', {
+      workload: 'watch',
+      slices: scaled(32),
+      count: 80,
+      clients: 8,
+      keys: 5000,
+      prefix: '/watched/',
+    }),
+    row('put-32k', 'Put, 32 kB', 'put', puts32k),
+    row('get-32k', 'Get, 32 kB', 'put-32k', getsOf(puts32k, 16, 400)),
+    row('put-500k', 'Put, 500 kB', 'put', puts500k),
+    row('get-500k', 'Get, 500 kB', 'put-500k', getsOf(puts500k, 16, 64)),
+  ];
+  return { hasTls: false, rows };
+}
+
+function pacedSeries(scale: number): Series {
+  const scaled = scaledBy(scale);
+  const row = (name: string, title: string, load: Load): Row => ({
+    name,
+    title,
+    stage: 'preloaded',
+    load: { ...load, isPaced: true },
+  });
+  const everyday: Load = {
+    ...keysOf(preloadOf(scale)),
+    workload: 'update',
+    perSecond: 150,
+    count: scaled(50 * 150),
+    clients: 8,
+  };
+  const rows = [
+    // The warm-up gives a store 100 s to return the memory that the preload took.
+    { ...row('everyday', 'Everyday load (mean memory)', everyday), warmUpSlices: 2 },
+    row('watch-1k', 'Event, 1,000 watchers of a key', {
+      workload: 'fan-out',
+      slices: scaled(4),
+      count: 6,
+      keys: 1000,
+      prefix: '/popular/',
+    }),
+    row('light', 'Put and get every 10 ms', {
+      workload: 'light',
+      slices: scaled(10),
+      count: 20,
+      prefix: '/light/',
+    }),
+    row('idle', 'Idle second', { workload: 'idle', slices: scaled(2), count: 1 }),
+  ];
+  return { hasTls: false, rows };
+}
 
 /** @param count the requests of a slice with 64 clients */
-function distantSeries(roundTripMs: number, count: number): Series {
-  const keys = { slices: 6, prefix: '/distant/', keys: 6 * count, count };
+function distantSeries(scaled: Scaled, roundTripMs: number, count: number): Series {
+  const puts: Load = { workload: 'put', slices: scaled(6), prefix: '/distant/', count };
   const row = (name: string, title: string, load: Load): Row => ({
     name: `${name}-${roundTripMs}ms`,
-    title: `${title}, round trip of ${roundTripMs} ms`,
+    title: `${title}, RTT ${roundTripMs} ms`,
     ...(name !== 'put' && { after: `put-${roundTripMs}ms` }),
-    runsOnce: true,
-    isCold: true,
+    stage: 'new',
     load,
   });
   const rows = [
-    row('put', 'Put', { ...keys, workload: 'put' }),
-    row('put-1', 'Put, one client', { ...keys, workload: 'put', clients: 1, count: count / 50 }),
-    row('busy-get', 'Get during puts', { ...keys, workload: 'busy-get' }),
+    row('put', 'Put', puts),
+    row('put-1', 'Put, one client', { ...puts, clients: 1, count: count / 50 }),
+    row('busy-get', 'Get during puts', { ...keysOf(puts), workload: 'busy-get' }),
   ];
   return { hasTls: false, roundTripMs, rows };
 }
 
-const allSeries: readonly Series[] = [
-  {
-    hasTls: true,
-    rows: [{ name: 'put-tls', title: 'Put on a new cluster, TLS', isCold: true, load: firstPuts }],
-  },
-  { hasTls: false, rows: plainRows },
-  distantSeries(2, 2400),
-  distantSeries(30, 600),
-  {
-    hasTls: false,
-    rows: [
-      {
-        name: 'neighbour',
-        runsOnce: true,
-        title: 'Put, 500 kB; p99 of a quiet client',
-        load: { workload: 'neighbour', slices: 4, count: 128, prefix: '/flood/', valueBytes: 500_000 },
-      },
-    ],
-  },
-  {
-    hasTls: true,
-    rows: [
-      {
-        name: 'kubernetes',
-        runsOnce: true,
-        title: 'Request to kube-apiserver, TLS',
-        load: { workload: 'kubernetes', slices: 60, count: 16, clients: 8 },
-      },
-    ],
-  },
-];
+function allSeries(scale: number): Series[] {
+  const scaled = scaledBy(scale);
+  return [
+    saturatedSeries(scaled),
+    pacedSeries(scale),
+    {
+      hasTls: true,
+      rows: [
+        { name: 'put-tls', title: 'Put on a new cluster, TLS', stage: 'new', load: firstPutsOf(scaled) },
+      ],
+    },
+    distantSeries(scaled, 2, 2400),
+    distantSeries(scaled, 30, 600),
+    {
+      hasTls: false,
+      rows: [
+        {
+          name: 'neighbour',
+          title: 'Put, 500 kB; p99 of a neighbour',
+          stage: 'preloaded',
+          load: {
+            workload: 'neighbour',
+            slices: scaled(4),
+            count: 128,
+            prefix: '/flood/',
+            valueBytes: 500_000,
+          },
+        },
+      ],
+    },
+    {
+      hasTls: true,
+      rows: [
+        {
+          name: 'kubernetes',
+          title: 'Request to kube-apiserver, TLS',
+          stage: 'preloaded',
+          load: { workload: 'kubernetes', slices: scaled(60), count: 16, clients: 8 },
+        },
+      ],
+    },
+  ];
+}
 
-const allRows = allSeries.flatMap(({ rows }) => rows);
+const allRows = allSeries(1).flatMap(({ rows }) => rows);
 export const rowNames: readonly string[] = allRows.map(({ name }) => name);
 
 /** The named rows and those that must precede them, in the order in which they run. */
-export function selectSeries(names: readonly string[], round = 1): Series[] {
-  const due = allRows.filter(
-    ({ name, runsOnce }) => names.includes(name) && (round === 1 || runsOnce !== true),
-  );
-  const selected = new Set(due.map(({ name }) => name));
+export function selectSeries(names: readonly string[], scale = 1): Series[] {
+  const selected = new Set(names);
   for (const { name, after } of allRows.toReversed()) {
     if (selected.has(name) && after !== undefined) selected.add(after);
   }
-  return allSeries
+  return allSeries(scale)
     .map(({ rows, ...series }) => ({ ...series, rows: rows.filter(({ name }) => selected.has(name)) }))
     .filter(({ rows }) => rows.length > 0);
 }

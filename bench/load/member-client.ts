@@ -4,15 +4,17 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import {
+  ClusterService,
   KVService,
   MaintenanceService,
   PutRequest,
+  RangeRequest,
   type StatusResponse,
 } from '../../gen/etcdserverpb/rpc.js';
 import type { Cluster } from '../systems/system.js';
 import { hasExited } from '../systems/workspace.js';
 
-const retryLimitMs = 120_000;
+const retryLimitMs = 300_000;
 
 function credentialsOf({ certificates }: Cluster): ChannelCredentials {
   if (certificates === undefined) return credentials.createInsecure();
@@ -36,6 +38,17 @@ export class MemberClient {
   async put(key: string, timeoutMs: number): Promise<void> {
     const request = { ...PutRequest.decode(Buffer.alloc(0)), key: Buffer.from(key), value: randomBytes(256) };
     await this.#call(KVService.put, request, timeoutMs);
+  }
+
+  /** The read is serializable, so a learner serves it too. */
+  async hasKey(key: string, timeoutMs: number): Promise<boolean> {
+    const request = { ...RangeRequest.decode(Buffer.alloc(0)), key: Buffer.from(key), serializable: true };
+    const { kvs } = await this.#call(KVService.range, request, timeoutMs);
+    return kvs.length > 0;
+  }
+
+  async addLearner(peerUrl: string, timeoutMs: number): Promise<void> {
+    await this.#call(ClusterService.memberAdd, { peerURLs: [peerUrl], isLearner: true }, timeoutMs);
   }
 
   status(timeoutMs: number): Promise<StatusResponse> {
@@ -67,7 +80,7 @@ export class MemberClient {
 }
 
 /** Calls each member, and retries while it starts or is overloaded. */
-function callEach<Response>(
+export function callEach<Response>(
   cluster: Cluster,
   call: (client: MemberClient) => Promise<Response>,
 ): Promise<Response[]> {
@@ -78,7 +91,7 @@ function callEach<Response>(
         return await call(client);
       } catch (error) {
         if (Date.now() > endMs) throw error;
-        await sleep(50);
+        await sleep(100);
       }
     }
     throw new Error(`a member of ${cluster.name} has exited`);

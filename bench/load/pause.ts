@@ -4,23 +4,25 @@ import { leaderOf, MemberClient } from './member-client.js';
 
 const intervalMs = 20;
 const callTimeoutMs = 2000;
-const beforeMs = 300;
+/** The kill follows after up to twice this time, at a random point between two heartbeats. */
+const warmUpMs = 1000;
 /** More than can be in progress at the kill, so that these responses prove a new leader. */
 const answersNeeded = 25;
 const limitMs = 30_000;
 
-/** Sends a put to one server in each interval, answered or not. Resolves to the longest time between two answers. */
-async function longestPause(cluster: Cluster, port: number): Promise<number> {
+/** Sends a put to one server in each interval, answered or not. Resolves to the longest time between two answers from the kill on. */
+async function longestPause(cluster: Cluster, port: number, killMs: number): Promise<number> {
   const client = new MemberClient(cluster, port);
-  const killMs = performance.now() + beforeMs;
   let answersSinceKill = 0;
   let answeredMs = performance.now();
   let longestMs = 0;
   const noteAnswer = () => {
     const now = performance.now();
-    longestMs = Math.max(longestMs, now - answeredMs);
+    if (now > killMs) {
+      longestMs = Math.max(longestMs, now - answeredMs);
+      answersSinceKill += 1;
+    }
     answeredMs = now;
-    if (now > killMs) answersSinceKill += 1;
   };
   const calls: Promise<void>[] = [];
   while (answersSinceKill < answersNeeded && performance.now() < killMs + limitMs) {
@@ -38,7 +40,9 @@ async function longestPause(cluster: Cluster, port: number): Promise<number> {
 export async function pauseAfterKill(cluster: Cluster): Promise<number> {
   const leader = await leaderOf(cluster);
   const others = cluster.ports.filter((_, index) => index !== leader);
-  const pauses = others.map((port) => longestPause(cluster, port));
+  const beforeMs = warmUpMs * (1 + Math.random());
+  const killMs = performance.now() + beforeMs;
+  const pauses = others.map((port) => longestPause(cluster, port, killMs));
   await sleep(beforeMs);
   cluster.processes[leader]?.kill('SIGKILL');
   return Math.max(...(await Promise.all(pauses)));

@@ -16,6 +16,8 @@ export interface Load {
     | 'light'
     | 'neighbour'
     | 'idle'
+    | 'save'
+    | 'defragment'
     | 'kubernetes';
   readonly slices: number;
   /** The number of requests in a slice; for `light` of pairs, for `idle` of seconds, and for `kubernetes` of Pods. */
@@ -27,6 +29,10 @@ export interface Load {
   readonly keys?: number;
   /** Default 256. */
   readonly valueBytes?: number;
+  /** The rate at which requests begin. Default: each client sends its next one at once. */
+  readonly perSecond?: number;
+  /** Where `save` writes. */
+  readonly file?: string;
   /** Whether the client sets the rate, so that only latency and CPU time can differ. */
   readonly isPaced?: boolean;
 }

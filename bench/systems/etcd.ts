@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { untilServing } from '../load/member-client.js';
-import { run } from './programs.js';
+import { goProgram, run } from './programs.js';
 import { tlsFlags, type System } from './system.js';
 import type { Workspace } from './workspace.js';
 
@@ -18,11 +18,21 @@ const tlsFiles = {
   'peer-client-key-file': 'client.key',
 };
 
+/** The default quota of 2 GiB is too small for the data of the benchmark. */
+export const etcdFlags: readonly string[] = ['--log-level=error', `--quota-backend-bytes=${16 * 2 ** 30}`];
+
+/** Keeps the default ratio of the timeout to the heartbeats. */
+const timeoutFlags = (electionTimeoutMs: number | undefined): string[] =>
+  electionTimeoutMs === undefined
+    ? []
+    : [`--election-timeout=${electionTimeoutMs}`, `--heartbeat-interval=${electionTimeoutMs / 10}`];
+
 /** Three members that run `program`. */
 export const etcd = (workspace: Workspace, program: string): System => ({
   name: 'etcd',
   version: /^etcd Version: (\S+)/.exec(run(program, ['--version']))?.[1] ?? 'of an unknown version',
-  start: async (directory, certificates, roundTripMs) => {
+  commandOf: (name, words) => [name === 'etcd' ? program : goProgram(name), words],
+  start: async (directory, { certificates, roundTripMs, electionTimeoutMs } = {}) => {
     const ports = await workspace.freePorts(3);
     const peerPorts = await workspace.freePorts(3);
     const listenPorts = await workspace.portsBehind(peerPorts, roundTripMs);
@@ -37,7 +47,8 @@ export const etcd = (workspace: Workspace, program: string): System => ({
         `--listen-peer-urls=${url(listenPorts[index])}`,
         `--initial-advertise-peer-urls=${url(peerPorts[index])}`,
         `--initial-cluster=${members}`,
-        '--log-level=error',
+        ...etcdFlags,
+        ...timeoutFlags(electionTimeoutMs),
         ...tlsFlags(certificates, tlsFiles),
       ]),
     );

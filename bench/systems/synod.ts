@@ -30,7 +30,8 @@ export const synod = (
 ): System => ({
   name,
   version: versionOf(checkout),
-  start: async (directory, certificates, roundTripMs) => {
+  commandOf: (program, words) => [process.execPath, [programIn(checkout), program, ...words]],
+  start: async (directory, { certificates, roundTripMs, electionTimeoutMs } = {}) => {
     const ports = await workspace.freePorts(3);
     const peerPorts = await workspace.freePorts(3);
     const listenPorts = await workspace.portsBehind(peerPorts, roundTripMs);
@@ -45,6 +46,7 @@ export const synod = (
         `--peer-listen=127.0.0.1:${listenPorts[index]}`,
         `--data-dir=${join(directory, String(index + 1))}`,
         '--log-level=error',
+        ...(electionTimeoutMs === undefined ? [] : [`--election-timeout=${electionTimeoutMs}ms`]),
         ...tlsFlags(certificates, tlsFiles),
         ...(index === 0 ? flagsOfFirst : []),
       ]),

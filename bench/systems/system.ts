@@ -1,6 +1,6 @@
 import type { ChildProcess } from 'node:child_process';
 
-/** Three running members. */
+/** Running members. */
 export interface Cluster {
   readonly name: string;
   readonly processes: readonly ChildProcess[];
@@ -10,14 +10,21 @@ export interface Cluster {
   readonly certificates: string | undefined;
 }
 
+export interface ClusterSettings {
+  /** With these, clients and peers use mutual TLS. */
+  readonly certificates?: string | undefined;
+  /** Delays the traffic between members. */
+  readonly roundTripMs?: number | undefined;
+  readonly electionTimeoutMs?: number;
+}
+
 export interface System {
   readonly name: string;
   readonly version: string;
-  /**
-   * Starts a cluster with new data directories below `directory`, and resolves when every member serves.
-   * With `certificates`, clients and peers use mutual TLS. `roundTripMs` delays the traffic between members.
-   */
-  start(directory: string, certificates?: string, roundTripMs?: number): Promise<Cluster>;
+  /** Starts three members with new data directories below `directory`, and resolves when each serves. */
+  start(directory: string, settings?: ClusterSettings): Promise<Cluster>;
+  /** The program and the arguments with which this system runs a command line of etcd. */
+  commandOf(program: 'etcd' | 'etcdutl', words: readonly string[]): [string, readonly string[]];
 }
 
 /** Flags whose values are files in the directory of the certificates, or none without that directory. */

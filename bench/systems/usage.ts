@@ -56,24 +56,36 @@ export function resourcesOf(child: ChildProcess, dataDirectory: string): Resourc
 
 const sampleIntervalMs = 100;
 
-/** The peaks of the largest process until some work has ended. They are sampled, because Linux records only the peak of their sum. */
-export async function peakMemoryDuring(
-  work: Promise<unknown>,
-  processes: readonly ChildProcess[],
-): Promise<Memory> {
+const combined = (all: readonly Memory[], combine: (values: number[]) => number): Memory => ({
+  anonymousBytes: combine(all.map(({ anonymousBytes }) => anonymousBytes)),
+  mappedBytes: combine(all.map(({ mappedBytes }) => mappedBytes)),
+});
+
+const highest = (values: number[]): number => Math.max(0, ...values);
+const mean = (values: number[]): number => values.reduce((sum, value) => sum + value, 0) / values.length;
+
+/** Samples the largest process until some work has ended. */
+async function memoryDuring(work: Promise<unknown>, processes: readonly ChildProcess[]): Promise<Memory[]> {
   const ended = work.then(() => true);
-  const peak = { anonymousBytes: 0, mappedBytes: 0 };
+  const samples: Memory[] = [];
   for (let hasEnded = false; !hasEnded;) {
     hasEnded = await Promise.race([ended, sleep(sampleIntervalMs, false)]);
     // The work reports a process that has exited.
-    for (const child of processes.filter(({ exitCode, signalCode }) => (exitCode ?? signalCode) === null)) {
-      const { anonymousBytes, mappedBytes } = residentMemory(procFile(child, 'status'));
-      peak.anonymousBytes = Math.max(peak.anonymousBytes, anonymousBytes);
-      peak.mappedBytes = Math.max(peak.mappedBytes, mappedBytes);
-    }
+    const running = processes.filter(({ exitCode, signalCode }) => (exitCode ?? signalCode) === null);
+    const memories = running.map((child) => residentMemory(procFile(child, 'status')));
+    samples.push(combined(memories, highest));
   }
-  return peak;
+  return samples;
 }
+
+/** The peaks are sampled, because Linux records only the peak of their sum. */
+export const peakMemoryDuring = async (
+  work: Promise<unknown>,
+  processes: readonly ChildProcess[],
+): Promise<Memory> => combined(await memoryDuring(work, processes), highest);
+
+export const meanMemoryDuring: typeof peakMemoryDuring = async (work, processes) =>
+  combined(await memoryDuring(work, processes), mean);
 
 /** Three idle replicas take less of a processor, and one that writes a snapshot takes more. */
 const idleShare = 0.35;

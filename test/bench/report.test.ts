@@ -27,8 +27,8 @@ describe('statistics', () => {
 describe('the rows of the benchmark', () => {
   it('include those that a selected row needs, in their order', () => {
     expect(selectSeries(['put-tls', 'pages']).map(({ rows }) => rows.map(({ name }) => name))).to.deep.equal([
-      ['put-tls'],
       ['put-cold', 'put', 'put-4k', 'pages'],
+      ['put-tls'],
     ]);
   });
 });
@@ -46,11 +46,12 @@ describe('the report of the benchmark', () => {
     }));
     return {
       name,
-      samples: new Map(rows.map((row) => [row, samples])),
-      pausesMs: times.map((time) => 100 * time),
+      samples: new Map(rows.map((row) => [row, row.stage === 'passes' ? samples : samples.slice(0, 1)])),
+      pausesMs: new Map([[1000, times.map((time) => 100 * time)]]),
+      bulkSeconds: new Map([['Defragment', 10 * cpuSeconds]]),
     };
   };
-  const report = reportOf(resultsOf('Synod', [1, 5], 3, 7), resultsOf('etcd', [2, 1], 1.2, 9));
+  const report = reportOf(resultsOf('Synod', [1, 9, 2, 4], 3, 7), resultsOf('etcd', [2, 9, 2, 1], 1.2, 9));
   const cellsOf = (title: string) =>
     report
       .split('\n')
@@ -58,20 +59,45 @@ describe('the report of the benchmark', () => {
       .find(([first]) => first === title)!
       .slice(1);
 
-  it('divides all work by all time, and marks what the other system does better', () => {
+  it('sums the later half of the passes as warm, and marks what the other system does better', () => {
     expect(cellsOf('Put')).to.deep.equal([
       '2,000 / 4,000',
-      '**0.50** (0.20–2.00)',
+      '**0.50**',
+      '2.00',
       '**500 / 200**',
       '7.0 / 9.0',
       '256 / 256',
       '512 / 512',
     ]);
-    expect(report).to.include('300 ms with Synod and 150 ms with etcd');
+  });
+
+  it('has no warm figure for a row that runs once', () => {
+    expect(cellsOf('Put on a new cluster').slice(0, 3)).to.deep.equal(['6,000 / 3,000', '–', '2.00']);
   });
 
   it('has no rate where the client sets it', () => {
-    expect(cellsOf('Idle second')).to.deep.equal(['–', '–', '**500 / 200**', '–', '256 / 256', '512 / 512']);
+    expect(cellsOf('Idle second')).to.deep.equal([
+      '–',
+      '–',
+      '–',
+      '**500 / 200**',
+      '–',
+      '256 / 256',
+      '512 / 512',
+    ]);
+  });
+
+  it('has the median and the range of the pauses, and the times of bulk work', () => {
+    expect(cellsOf('1,000 ms')).to.deep.equal(['300 (100–900)', '200 (100–900)']);
+    expect(cellsOf('Defragment')).to.deep.equal(['30.0', '12.0', '**2.50**']);
+  });
+
+  it('keeps the time of one system if the other has failed', () => {
+    const partial = reportOf(resultsOf('Synod', [1], 3, 7), {
+      ...resultsOf('etcd', [1], 3, 7),
+      bulkSeconds: new Map(),
+    });
+    expect(partial).to.match(/Defragment +\| +30.0 \| +– \| +– \|/);
   });
 
   it('replaces only the results of a page', () => {

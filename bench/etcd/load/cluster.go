@@ -74,13 +74,18 @@ func (c *cluster) newClient() *clientv3.Client {
 	return client
 }
 
-// each calls work for the numbers below count, with job.Clients calls in progress.
+// each calls work for the numbers below count, with job.Clients calls in progress. If job.PerSecond is set, they
+// begin at that rate.
 func (c *cluster) each(count int, work func(n int, client *clientv3.Client)) {
 	var taken atomic.Int64
 	var workers sync.WaitGroup
+	began := time.Now()
 	for worker := range job.Clients {
 		workers.Go(func() {
 			for n := int(taken.Add(1)); n <= count; n = int(taken.Add(1)) {
+				if job.PerSecond > 0 {
+					time.Sleep(time.Until(began.Add(time.Duration(n) * time.Second / time.Duration(job.PerSecond))))
+				}
 				work(n-1, c.clients[worker%connections])
 			}
 		})

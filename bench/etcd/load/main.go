@@ -12,6 +12,7 @@ import (
 var workloads = map[string]func(c *cluster) func(slice int){
 	"put": put, "get": get, "update": update, "pages": pages, "light": light, "idle": idle,
 	"watch": watch, "fan-out": fanOut, "kubernetes": kubernetes, "neighbour": neighbour, "busy-get": busyGet,
+	"save": save, "defragment": defragment,
 }
 
 // The fields of the job are described in bench/load/slices.ts.
@@ -24,6 +25,8 @@ var job struct {
 	Keys       int
 	ValueBytes int
 	IsPaced    bool
+	PerSecond  int
+	File       string
 	Clusters   []*cluster
 }
 

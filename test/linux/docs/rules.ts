@@ -115,7 +115,7 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
   ],
   'docs/troubleshooting.md': inLab,
   'docs/performance.md': [
-    { command: 'ARGS=--help', prints: /^Usage/m },
+    { command: 'ARGS=--help', append: '--dry-run | grep versus-etcd.js | sh', prints: /^Usage/m },
     { ...shortBench, command: '../earlier', before: 'ln -s "$PWD" ../earlier' },
     {
       ...shortBench,
