@@ -79,9 +79,9 @@ export const parseOptions = (commandArguments: readonly string[]): Options =>
     )
     .option(
       '--seconds <count>',
-      'begin further passes for this time; there are at least two',
+      'begin further passes for this time; there are at least three',
       parsePositive,
-      200,
+      180,
     )
     .option('--scale <factor>', 'shrink the data and the work, to test the benchmark itself', parseScale, 1)
     .addOption(dataDirOption())

@@ -5,7 +5,7 @@ import { note, type Run } from './run.js';
 
 /** The default of Synod, and that of etcd. */
 const electionTimeoutsMs = [100, 1000];
-const kills = 5;
+const kills = 3;
 
 /** Each kill gets new clusters. */
 export async function measureFailover({ workspace, subjects, directory, scale }: Run): Promise<void> {

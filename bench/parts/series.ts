@@ -9,6 +9,8 @@ import type { Workspace } from '../systems/workspace.js';
 import { preloadOf, type Row, type Series } from '../workloads.js';
 import { note, type Run } from './run.js';
 
+const leastPasses = 3;
+
 async function samplesOf(
   workspace: Workspace,
   clusters: readonly Cluster[],
@@ -72,7 +74,7 @@ export async function measureSeries(run: Run, { hasTls, roundTripMs, rows }: Ser
   const repeated = rows.filter(({ stage }) => stage === 'passes');
   if (repeated.length === 0) return;
   const endSeconds = process.uptime() + run.seconds;
-  for (let pass = 1; pass <= 2 || process.uptime() < endSeconds; pass += 1) {
+  for (let pass = 1; pass <= leastPasses || process.uptime() < endSeconds; pass += 1) {
     note(`pass ${pass}`);
     // Each pass has keys of its own, so that all do the same work.
     for (const row of repeated)
