@@ -215,12 +215,14 @@ export class EverydayClients {
   }
 
   async #until(what: string, attempt: () => Promise<boolean>): Promise<void> {
-    for (const endMs = performance.now() + retryLimitMs; performance.now() < endMs; await sleep(500)) {
+    const endMs = performance.now() + retryLimitMs;
+    while (performance.now() < endMs) {
       try {
         if (await attempt()) return;
       } catch (error) {
         if (!isTimeout(error)) throw error;
       }
+      await sleep(500);
     }
     throw new Error(`timed out waiting until ${what}`);
   }
