@@ -23,14 +23,13 @@ const defaultCheckIntervalMs = 500;
 const saturatedUtilization = 0.5;
 /** A process that uses less of one CPU only seems saturated, because it waits for other processes. */
 const leastCpuShare = 0.3;
-/** A saturation relaxes the process for this many checks. */
-const relaxedChecks = 10;
-/**
- * Shrinking the young generation makes V8 discard optimized code, so a short pause in the load must not cause that. It waits until the
- * share of saturated checks, a moving average, is below this. That takes up to a minute.
- */
-const calmShare = 0.05;
-const averagedChecks = 40;
+/** A process relaxes if this share of about the last 20 checks were saturated, so one long task does not suffice. */
+const relaxingShare = 0.1;
+const averagedChecks = 20;
+/** A collection without requests in progress makes V8 discard their optimized code, so a short pause in the load must not cause one. */
+const relaxedChecks = 100;
+/** A start is followed by elections and by the replay of the log. */
+const startingChecks = 10;
 /** Enough for a collection of a usual heap, and for freeing its buffers. */
 const collectionChecks = 3;
 
@@ -62,7 +61,7 @@ class MemoryPolicy {
   readonly #managesYoung = !hasNodeFlag(/--(m(ax|in).)?semi.space|--optimize.for.size/);
   #utilization = performance.eventLoopUtilization();
   #cpuUsage = process.cpuUsage();
-  #checksSinceSaturation = 0;
+  #checksUntilTight = startingChecks;
   #saturatedShare = 0;
   #youngGrowthFactor = 2;
   /** What was in use after the last collection. */
@@ -79,12 +78,13 @@ class MemoryPolicy {
 
   check(): void {
     const isSaturated = this.#wasSaturated();
-    this.#checksSinceSaturation = isSaturated ? 0 : this.#checksSinceSaturation + 1;
     this.#saturatedShare += (Number(isSaturated) - this.#saturatedShare) / averagedChecks;
-    const isRelaxed = this.#checksSinceSaturation < relaxedChecks;
-    this.#limitYoungGeneration(isRelaxed && this.#saturatedShare >= calmShare);
+    const relaxes = isSaturated && this.#saturatedShare >= relaxingShare;
+    this.#checksUntilTight = relaxes ? relaxedChecks : this.#checksUntilTight - 1;
+    const isRelaxed = this.#checksUntilTight > 0;
+    this.#limitYoungGeneration(isRelaxed);
     if (this.isCollecting) this.#awaitCollection();
-    else if (!isRelaxed && this.#managesOld) this.#collectIfDue();
+    else if (!isRelaxed && !isSaturated && this.#managesOld) this.#collectIfDue();
   }
 
   /** Measures the time since the last call. */
@@ -107,8 +107,7 @@ class MemoryPolicy {
     const bytes = usedBytes();
     this.#liveBytes = Math.min(this.#liveBytes, bytes);
     const isDue = bytes - this.#liveBytes > Math.max(leastGarbageBytes, garbageShare * this.#liveBytes);
-    const shrinks =
-      this.#managesYoung && this.#saturatedShare < calmShare && youngGenerationBytes() > 3 * youngBytes;
+    const shrinks = this.#managesYoung && youngGenerationBytes() > 3 * youngBytes;
     if (!isDue && !shrinks) return;
     this.#checksUntilCollected = collectionChecks;
     beginCollection(shrinks);
