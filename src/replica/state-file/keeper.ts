@@ -71,7 +71,8 @@ export class StateKeeper {
 
   /** Whether a commit that is not due would free notably more memory than it rewrites. */
   get isWorthCommitting(): boolean {
-    const leastBytes = Math.max(earlyCommitShare * this.options.memoryBytes, 2 * this.restBytes);
+    const rewrittenBytes = Math.max(2 * this.restBytes, commitBytesPerChange * this.#waitingChanges());
+    const leastBytes = Math.max(earlyCommitShare * this.options.memoryBytes, rewrittenBytes);
     return (this.#backend?.unstored?.bytes ?? 0) >= leastBytes;
   }
 

@@ -43,6 +43,8 @@ describe('commits of small keys', () => {
     expect(keeper.isWorthCommitting).to.equal(false);
     put(1, 2 ** 20);
     expect([keeper.isWorthCommitting, keeper.isDue]).to.deep.equal([true, false]);
+    put(8000);
+    expect(keeper.isWorthCommitting, 'each short change can rewrite a page').to.equal(false);
   });
 
   it('slow down the changes that outrun them, up to a limit', async () => {
