@@ -23,8 +23,8 @@ const defaultCheckIntervalMs = 500;
 const saturatedUtilization = 0.5;
 /** A process that uses less of one CPU only seems saturated, because it waits for other processes. */
 const leastCpuShare = 0.3;
-/** A process relaxes if this share of about the last 20 checks were saturated, so one long task does not suffice. */
-const relaxingShare = 0.1;
+/** A process relaxes if this share of about the last 20 checks were saturated, so that commits and collections alone do not suffice. */
+const relaxingShare = 0.25;
 const averagedChecks = 20;
 /** A collection without requests in progress makes V8 discard their optimized code, so a short pause in the load must not cause one. */
 const relaxedChecks = 100;
@@ -62,6 +62,8 @@ class MemoryPolicy {
   #utilization = performance.eventLoopUtilization();
   #cpuUsage = process.cpuUsage();
   #checksUntilTight = startingChecks;
+  /** Since the last collection. */
+  #hasBeenRelaxed = true;
   #saturatedShare = 0;
   #youngGrowthFactor = 2;
   /** What was in use after the last collection. */
@@ -84,7 +86,8 @@ class MemoryPolicy {
     const isRelaxed = this.#checksUntilTight > 0;
     this.#limitYoungGeneration(isRelaxed);
     if (this.isCollecting) this.#awaitCollection();
-    else if (!isRelaxed && !isSaturated && this.#managesOld) this.#collectIfDue();
+    else if (isRelaxed) this.#hasBeenRelaxed = true;
+    else if (!isSaturated) this.#collectIfDue();
   }
 
   /** Measures the time since the last call. */
@@ -106,9 +109,10 @@ class MemoryPolicy {
   #collectIfDue(): void {
     const bytes = usedBytes();
     this.#liveBytes = Math.min(this.#liveBytes, bytes);
-    const isDue = bytes - this.#liveBytes > Math.max(leastGarbageBytes, garbageShare * this.#liveBytes);
+    const hasGrown = bytes - this.#liveBytes > Math.max(leastGarbageBytes, garbageShare * this.#liveBytes);
     const shrinks = this.#managesYoung && youngGenerationBytes() > 3 * youngBytes;
-    if (!isDue && !shrinks) return;
+    if (!this.#hasBeenRelaxed && !shrinks && !(hasGrown && this.#managesOld)) return;
+    this.#hasBeenRelaxed = false;
     this.#checksUntilCollected = collectionChecks;
     beginCollection(shrinks);
   }
