@@ -1,6 +1,6 @@
 /**
  * The sizes of all pools, queues and caches of a replica. Each has its own instance, so that a full one blocks no other, and neither
- * applying nor the peers wait for memory that clients hold. They can all be full at once, so their sum must fit into the memory that
+ * applying nor peers with their own address wait for memory that clients hold. They can all be full at once, so their sum must fit into the memory that
  * docs/sizing.md asks for. From a heap of 256 MiB on, `everyReplica` takes at most twice the heap, and `someReplicas` once more.
  *
  * These sizes are local, and never decide the result of a command (R14, R25). Each pool admits a single request of any valid size.

@@ -1,6 +1,6 @@
 /**
- * Memory for which a request can wait, because it can start again. Connections take turns. While the next waiter does not fit, no new
- * request passes it, so small requests cannot starve a large one. A request must give up its share before it waits, so that requests
+ * Memory for which a request can wait, because it can start again. Connections take turns. While the next waiter does not fit, new requests
+ * pass it only within a margin that does not count against it, so they cannot starve it. A request must give up its share before it waits, so that requests
  * cannot block each other for good (S29). A request that is alone may exceed the limit.
  */
 import type { CancelSignal } from './cancellation.js';
@@ -27,6 +27,8 @@ export interface Fairness {
   readonly reservedFraction?: number;
   /** Replaces the 30 s while a connection waits for its first share. */
   readonly firstStallLimitMs?: number;
+  /** Requests that pass a waiter may hold this fraction together, so that a slow client does not stop all others. Default: none. */
+  readonly passingFraction?: number;
 }
 
 interface Waiter {
@@ -43,6 +45,8 @@ export class WaitingPool {
   #usedBytes = 0;
   /** The next waiter, if it does not fit. */
   #blocked: Waiter | undefined;
+  /** The holders that have passed a waiter. */
+  readonly #passers = new Set<PoolHolder>();
   #stallCheck: Timer | undefined;
 
   constructor(
@@ -57,8 +61,11 @@ export class WaitingPool {
 
   /** Gives a holder a share of this size in place of its present one, if that needs no wait. */
   tryTake(holder: PoolHolder, bytes: number): boolean {
-    if (this.#blocked !== undefined && !this.#holders.has(holder)) return false;
+    const passes = this.#passers.has(holder) || (this.#blocked !== undefined && !this.#holders.has(holder));
+    const { passingFraction = 0 } = this.fairness;
+    if (passes && this.#passedBytes(holder) + bytes > passingFraction * this.limitBytes) return false;
     if (!this.#isFair(holder, bytes) || !this.#fits(holder, bytes)) return false;
+    if (passes) this.#passers.add(holder);
     this.#set(holder, bytes);
     return true;
   }
@@ -72,6 +79,7 @@ export class WaitingPool {
 
   release(holder: PoolHolder): void {
     if (!this.#holders.has(holder)) return;
+    this.#passers.delete(holder);
     this.#set(holder, 0);
     this.#grant();
   }
@@ -95,8 +103,15 @@ export class WaitingPool {
     });
   }
 
+  /** What the passers other than this holder have. */
+  #passedBytes(holder: PoolHolder): number {
+    let bytes = 0;
+    for (const passer of this.#passers) if (passer !== holder) bytes += this.#holders.get(passer) ?? 0;
+    return bytes;
+  }
+
   #fits(holder: PoolHolder, bytes: number, limitBytes = this.limitBytes): boolean {
-    const otherBytes = this.#usedBytes - (this.#holders.get(holder) ?? 0);
+    const otherBytes = this.#usedBytes - (this.#holders.get(holder) ?? 0) - this.#passedBytes(holder);
     return otherBytes === 0 || otherBytes + bytes <= limitBytes;
   }
 

@@ -45,7 +45,7 @@ export class MemoryBudget extends WaitingPool {
   readonly #pages: WaitingPool;
 
   constructor(limitBytes: number, clock: Clock, pagesBytes = Infinity) {
-    super(limitBytes, clock, { clientFraction: 1 });
+    super(limitBytes, clock, { clientFraction: 1, passingFraction: 1 / 16 });
     this.#pages = new WaitingPool(pagesBytes, clock, pageFairness);
   }
 

@@ -110,6 +110,24 @@ describe('a request that needs most of the shared memory', () => {
     expect(running.size, 'small requests run again').to.be.above(1);
   });
 
+  it('lets usual lists pass while it waits for a slow client, and does not wait for them', async () => {
+    const budget = new MemoryBudget(64 * 2 ** 20, new FakeClock());
+    const holding = (bytes: number) => {
+      const memory = new RequestMemory(budget.limitBytes, budget);
+      memory.countBytes(bytes);
+      return memory;
+    };
+    const slow = holding(40 * 2 ** 20);
+    const reserved = new RequestMemory(budget.limitBytes, budget).reserve(
+      budget.limitBytes,
+      new Cancellation(),
+    );
+    for (let count = 0; count < 4; count += 1) holding(2 ** 20);
+    expect(() => holding(2 ** 20), 'beyond a sixteenth of the pool').to.throw();
+    slow.release();
+    expect(await reserved).to.equal(true);
+  });
+
   it('holds nothing if it is cancelled in the turn in which it gets the memory', async () => {
     const budget = new MemoryBudget(2 ** 20, new FakeClock());
     const first = new RequestMemory(budget.limitBytes, budget);
