@@ -1,6 +1,6 @@
 import type { DescMethod } from '@bufbuild/protobuf';
 import type { Duplex } from 'node:stream';
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { grpcPathOf } from '../api/etcd/http-routes.js';
 import type {
   CallStatus,
@@ -26,6 +26,9 @@ export interface GatewayCallOptions {
 }
 
 const noBytes: Buffer = Buffer.alloc(0);
+
+const roomLimitMs = 1000;
+const roomCheckMs = 20;
 
 const alwaysGatheredBytes = 4 * 1024 * 1024;
 /** Of the memory for unread responses. */
@@ -227,9 +230,20 @@ export class GatewayCall implements ServerCall, FlowControl {
     await this.#write(Buffer.concat(line.gathered.splice(0)));
   }
 
+  /** Gives the clients that fill the pool time to read, because a write without room aborts them. */
+  async #beginWithRoom(bytes: Buffer): Promise<void> {
+    const pool = this.options.unreadResponses;
+    pool.delete(this.exchange);
+    for (let waitedMs = 0; waitedMs < roomLimitMs && !this.#isEnded; waitedMs += roomCheckMs) {
+      if (pool.usedBytes === 0 || pool.usedBytes + bytes.length <= pool.limitBytes) break;
+      await sleep(roomCheckMs);
+    }
+    if (!this.#isEnded) this.#begin(bytes);
+  }
+
   async #write(bytes: Buffer): Promise<void> {
-    if (this.#isEnded) return;
-    this.#begin(bytes);
+    await this.#beginWithRoom(bytes);
+    if (this.isEnded()) return;
     await this.exchange.write(bytes);
     this.options.unreadResponses.set(this.exchange, 0);
     // A socket with free space completes a write within the turn.

@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { limitsFor } from '../../src/replica/limits.js';
 import { failure, put, range, remove } from '../api/etcd/etcd-client.js';
+import { base64, httpClient } from '../gateway/http-client.js';
 import { flaggedCluster, ids, type FlaggedCluster } from './flagged-cluster.js';
 
 const value = 'v'.repeat(100_000);
@@ -17,6 +18,18 @@ describe('replicas with their whole state in a heap of 96 MiB', () => {
     await cluster.start();
   });
   after(() => cluster.close());
+
+  it('send a long event to more JSON watchers than their memory for unread responses holds', async () => {
+    const client = httpClient(cluster.addresses[0]!, 'HTTP/1.1');
+    const request = { create_request: { key: base64('watched') } };
+    const streams = await Promise.all(Array.from({ length: 20 }, () => client.stream('/v3/watch', request)));
+    await Promise.all(streams.map((stream) => stream.next()));
+    const events = Promise.all(streams.map((stream) => stream.next()));
+    await cluster.client(1).put(put('watched', 'v'.repeat(1_000_000)));
+    for (const event of await events) expect(JSON.stringify(event).length).to.be.above(1_000_000);
+    for (const stream of streams) stream.close();
+    await cluster.client(1).deleteRange(remove('watched'));
+  });
 
   it('reject writes in time, and still overwrite keys, catch up by snapshot and restart', async () => {
     let outcome = 'no error';
