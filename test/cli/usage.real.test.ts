@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { KVService } from '../../gen/etcdserverpb/rpc.js';
 import { UsageServiceService as usage } from '../../gen/synod/usage/v1/usage.js';
 import { silentLogger } from '../../src/runtime/logger.js';
-import { failure, put } from '../api/etcd/etcd-client.js';
+import { failure, put, range } from '../api/etcd/etcd-client.js';
 import { etcdAt, eventually, withGroups } from '../api/shards/three-groups.js';
 import { Groups } from '../support/groups.js';
 import { runClient } from '../support/run-client.js';
@@ -112,19 +112,23 @@ describe('synod du and synod top', () => {
       await groups.move('t/a/', 2);
       const [follower, other] = [groups.clerk(), etcdAt(groups)(2)];
       await other.put(put('large/1', 'x'.repeat(100_000)));
+      const own = etcdAt(groups)(1);
+      await own.put(put('long/1', 'x'.repeat(20_000)));
       const calls = [
         () => follower.put('t/a/1', ''),
         () => other.put(put('plain/1', '')),
         () => follower.get('large/1'),
+        () => own.range(range('long/1')),
       ];
-      const { prefixes, clients, total } = await sampled(groups, calls, 3, '--depth', '2');
+      const { prefixes, clients, total } = await sampled(groups, calls, 4, '--depth', '2');
       const of = (name: string) => prefixes.find(({ prefix }) => prefix === name)!;
       expect([
         of('t/a/').readsPerSecond,
         of('plain/').readsPerSecond,
         of('large/').writesPerSecond,
       ]).to.deep.equal([0, 0, 0]);
-      expect(prefixes[0]!.prefix).to.equal('large/');
+      expect(prefixes.slice(0, 2).map(({ prefix }) => prefix)).to.have.members(['large/', 'long/']);
+      expect(of('long/').bytesPerSecond / of('long/').readsPerSecond).to.be.within(10_000, 40_000);
       expect(of('large/').bytesPerSecond / of('large/').readsPerSecond).to.be.within(50_000, 200_000);
       expect(clients).to.deep.equal([{ ...total, client: '127.0.0.1' }]);
       await groups.stop(2, groups.replicas(2).slice(1));

@@ -122,7 +122,8 @@ export class KeyValueApi {
         if (version === undefined || valueBytesOf(version) <= copiedValueLimitBytes)
           return encodeKey(header, version);
         if (isPassedOn) return this.range(requestFor(oneKey(key))).respond(view, revision);
-        return view.runningRead().later(() => encodeKey(header, version));
+        const encode = view.runningRead().later(() => encodeKey(header, version));
+        return Object.assign(encode, { valueBytes: valueBytesOf(version) });
       },
     };
   }

@@ -24,8 +24,9 @@ function requestOf(
     : undefined;
 }
 
-/** A response is encoded, in one piece or in parts, or it is the result of a get. */
+/** A response is encoded, in one piece or in parts, or it is the result of a get, or a function that will encode a long value. */
 function bytesOf(response: unknown): number {
+  if (typeof response === 'function') return 'valueBytes' in response ? Number(response.valueBytes) : 0;
   if (typeof response !== 'object' || response === null) return 0;
   if ('length' in response && typeof response.length === 'number') return response.length;
   return 'value' in response && typeof response.value === 'string' ? response.value.length : 0;
