@@ -155,6 +155,16 @@ tests:
         eval_time: 5m
         exp_samples:
           - { labels: '{alertname="SynodPrefixQuotaAlmostReached"}', value: 1 }
+  - name: a migration that is not confirmed
+    interval: 1m
+    input_series:
+      - series: 'synod_leases_held{job="synod"}'
+        values: '1x20'
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="SynodLeasesHeld"}', value: 1 }
   - name: backups that stop
     interval: 1m
     input_series:

@@ -168,6 +168,13 @@ groups:
         annotations:
           summary: 'The state of {{ $labels.instance }} does not match that of a majority.'
           description: Stop writing, and copy all data directories before any repair.
+      - alert: SynodLeasesHeld
+        expr: max by (job) (synod_leases_held) == 1
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The leases that {{ $labels.job }} has imported from etcd cannot expire, so a client that fails keeps its locks.'
+          description: Stop etcd so that it cannot restart, and then run synod migrate --confirm.
       - alert: SynodCertificateExpiring
         expr: synod_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         for: 10m

@@ -37,9 +37,30 @@ export class Endpoints {
     return this.retry((channel) => unaryCall(channel, method)(request, { timeoutMs, signal }));
   }
 
+  /** Calls every member once, and leaves out those that do not respond. @throws MigrationError if one refuses the call */
+  async callEach<Request, Response>(
+    method: MethodDefinition<Request, Response>,
+    request: Request,
+  ): Promise<Response[]> {
+    const { timeoutMs, signal } = this;
+    const responses: Response[] = [];
+    const ask = async (channel: Client): Promise<void> => {
+      try {
+        responses.push(await unaryCall(channel, method)(request, { timeoutMs, signal }));
+      } catch (error) {
+        signal.throwIfAborted();
+        if (!(error instanceof CallError)) throw error;
+        if (!passingCodes.includes(error.code)) throw this.#failure(error);
+      }
+    };
+    await Promise.all(this.channels.map(ask));
+    return responses;
+  }
+
   /** @param attempt calls `onProgress` to restart the time limit @throws MigrationError */
   async retry<Value>(attempt: (channel: Client, onProgress: () => void) => Promise<Value>): Promise<Value> {
     let endMs: number | undefined;
+    let anonymousCalls = 0;
     for (;;) {
       const index = this.#index;
       const channel = this.channels[index % this.channels.length];
@@ -51,12 +72,13 @@ export class Endpoints {
         if (!(error instanceof CallError)) throw error;
         const { code, message, retryAfterMs } = error;
         endMs ??= performance.now() + this.timeoutMs;
+        // A channel learns from one such failure that authentication has been enabled, as it is when Synod opens.
+        if (needsLogin(message) && message.includes('empty')) anonymousCalls += 1;
         const passes =
           passingCodes.includes(code) ||
           retryAfterMs !== undefined ||
-          (needsLogin(message) && !message.includes('empty'));
-        if (!passes || performance.now() > endMs)
-          throw new MigrationError(`${this.name}: ${describeCallError(message)}`, code);
+          (needsLogin(message) && anonymousCalls <= this.channels.length);
+        if (!passes || performance.now() > endMs) throw this.#failure(error);
       }
       this.#index = index + 1;
       await sleep(retryMs, undefined, { signal: this.signal });
@@ -65,5 +87,9 @@ export class Endpoints {
 
   close(): void {
     for (const channel of this.channels) channel.close();
+  }
+
+  #failure({ message, code }: CallError): MigrationError {
+    return new MigrationError(`${this.name}: ${describeCallError(message)}`, code);
   }
 }

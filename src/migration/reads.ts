@@ -1,4 +1,10 @@
-import { KVService, LeaseService, RangeRequest, type ResponseHeader } from '../../gen/etcdserverpb/rpc.js';
+import {
+  KVService,
+  LeaseService,
+  MaintenanceService,
+  RangeRequest,
+  type ResponseHeader,
+} from '../../gen/etcdserverpb/rpc.js';
 import type { KeyValue } from '../../gen/mvccpb/kv.js';
 import { MigrationError, type Endpoints } from './endpoints.js';
 
@@ -16,6 +22,15 @@ export async function headerOf(cluster: Endpoints): Promise<ResponseHeader> {
 
 export const revisionOf = async (cluster: Endpoints): Promise<number> =>
   Number((await headerOf(cluster)).revision);
+
+export const clusterIdOf = async (cluster: Endpoints): Promise<string> =>
+  String((await headerOf(cluster)).clusterId);
+
+/** Asks each endpoint once, and returns the cluster ids of those that respond. */
+export async function respondingClusters(cluster: Endpoints): Promise<string[]> {
+  const responses = await cluster.callEach(MaintenanceService.status, {});
+  return responses.map(({ header }) => String(header?.clusterId));
+}
 
 /** Pages are as large as a message allows, because a server counts all remaining keys for each. */
 async function* allKeys(cluster: Endpoints, revision: number): AsyncGenerator<KeyValue, undefined> {
@@ -68,18 +83,62 @@ export async function compareKeys(source: Endpoints, target: Endpoints, revision
   }
 }
 
-/** The granted seconds of each lease, by its id. */
-export async function leasesOf(cluster: Endpoints): Promise<Map<string, number>> {
+async function forEachConcurrently<Item>(
+  items: Iterable<Item>,
+  visit: (item: Item) => Promise<void>,
+): Promise<void> {
+  const pending = [...items].values();
+  const work = async (): Promise<void> => {
+    for (const item of pending) await visit(item);
+  };
+  await Promise.all(Array.from({ length: concurrentCalls }, work));
+}
+
+export async function leaseIdsOf(cluster: Endpoints): Promise<Set<string>> {
   // The list is not linearizable by itself.
   await headerOf(cluster);
-  const pending = (await cluster.call(LeaseService.leaseLeases, {})).leases.values();
-  const leases = new Map<string, number>();
-  const ask = async (): Promise<void> => {
-    for (const { ID } of pending) {
-      const { grantedTTL } = await cluster.call(LeaseService.leaseTimeToLive, { ID, keys: false });
-      if (grantedTTL > 0n) leases.set(String(ID), Number(grantedTTL));
-    }
-  };
-  await Promise.all(Array.from({ length: concurrentCalls }, ask));
-  return leases;
+  const { leases } = await cluster.call(LeaseService.leaseLeases, {});
+  return new Set(leases.map(({ ID }) => String(ID)));
+}
+
+/** The granted seconds of those leases that exist, by their ids. */
+export async function grantedSecondsOf(
+  cluster: Endpoints,
+  ids: Iterable<string>,
+): Promise<Map<string, number>> {
+  const granted = new Map<string, number>();
+  await forEachConcurrently(ids, async (id) => {
+    const { grantedTTL } = await cluster.call(LeaseService.leaseTimeToLive, { ID: BigInt(id), keys: false });
+    if (grantedTTL > 0n) granted.set(id, Number(grantedTTL));
+  });
+  return granted;
+}
+
+export async function leasesWithKeys(cluster: Endpoints, ids: Iterable<string>): Promise<Set<string>> {
+  const found = new Set<string>();
+  await forEachConcurrently(ids, async (id) => {
+    const { keys } = await cluster.call(LeaseService.leaseTimeToLive, { ID: BigInt(id), keys: true });
+    if (keys.length > 0) found.add(id);
+  });
+  return found;
+}
+
+/** Those leases that have ended, or whose time has run out. */
+export async function overdueLeases(cluster: Endpoints, ids: Iterable<string>): Promise<string[]> {
+  const found: string[] = [];
+  await forEachConcurrently(ids, async (id) => {
+    const { TTL } = await cluster.call(LeaseService.leaseTimeToLive, { ID: BigInt(id), keys: false });
+    if (TTL < 0n) found.push(id);
+  });
+  return found;
+}
+
+/** The leases of some keys. The id 0 stands for a key that is missing or has no lease. */
+export async function leasesOfKeys(cluster: Endpoints, keys: Iterable<Buffer>): Promise<Set<string>> {
+  const ids = new Set<string>();
+  await forEachConcurrently(keys, async (key) => {
+    const { kvs } = await cluster.call(KVService.range, { ...plainRange, key });
+    ids.add(String(kvs[0]?.lease ?? 0n));
+  });
+  return ids;
 }

@@ -1,5 +1,4 @@
 import { MaintenanceService } from '../../gen/etcdserverpb/rpc.js';
-import { ImportServiceService as importService } from '../../gen/synod/admin/v1/admin.js';
 import type { EtcdDatabase } from '../etcd-data/database.js';
 import { loadDatabase } from '../etcd-data/load.js';
 import { usableHeapBytes } from '../nodejs/memory.js';
@@ -9,9 +8,12 @@ import { errorMessage } from '../runtime/errors.js';
 import { defaultSessionParameters } from '../state/limits.js';
 import { KeyValueStateMachine } from '../state/machine.js';
 import { usedBytes } from '../state/quota.js';
+import { foreignAlarm } from './alarm.js';
+import { importStateOf } from './copy.js';
 import { MigrationError } from './endpoints.js';
-import { notEmpty, type MigrationOptions } from './migration.js';
-import { compareKeys, leasesOf, revisionOf } from './reads.js';
+import { cannotFence, needsCredentials, type FenceOptions } from './fenced.js';
+import { targetObstacle } from './migration.js';
+import { compareKeys, grantedSecondsOf, leaseIdsOf, revisionOf } from './reads.js';
 import { withSnapshot } from './source.js';
 
 export interface Rehearsal {
@@ -57,24 +59,35 @@ async function convert(
 
 /** Converts the data in this process, and times the reads of a changeover. Changes neither cluster. */
 export async function rehearse(
-  { etcd, synod, onProgress }: MigrationOptions,
+  { etcd, synod, hasCredentials, onProgress }: FenceOptions,
   scratch: StateFileOptions,
+  withFence: boolean,
 ): Promise<Rehearsal> {
   const startMs = performance.now();
   const { figures, obstacles, notes } = await withSnapshot(
     etcd,
     (bytes) => onProgress({ phase: 'downloading', bytes }),
-    (database) => convert(database, scratch, etcd.signal),
+    async (database) => {
+      const converted = await convert(database, scratch, etcd.signal);
+      if (withFence && !hasCredentials && (await database.auth()).isEnabled)
+        converted.obstacles.push(needsCredentials);
+      return converted;
+    },
   );
+  const alarm = withFence ? await foreignAlarm(etcd) : undefined;
+  if (alarm !== undefined) obstacles.push(alarm);
   const importedMs = performance.now();
   await compareKeys(etcd, etcd, await revisionOf(etcd));
-  await leasesOf(etcd);
+  await grantedSecondsOf(etcd, await leaseIdsOf(etcd));
   const times = {
     convertMs: Math.round(importedMs - startMs),
     compareMs: Math.round(performance.now() - importedMs),
   };
   try {
-    if (!(await synod.call(importService.apply, { step: undefined })).canBegin) obstacles.push(notEmpty);
+    const state = await importStateOf(synod);
+    const obstacle = targetObstacle(state);
+    if (obstacle !== undefined) obstacles.push(obstacle);
+    if (withFence && !state.canFence) obstacles.push(cannotFence);
     const { dbSizeQuota } = await synod.call(MaintenanceService.status, {});
     if (dbSizeQuota > 0n && dbSizeQuota < (figures['quotaUsedBytes'] ?? 0))
       obstacles.push(`the data exceeds Synod's quota of ${dbSizeQuota} bytes`);

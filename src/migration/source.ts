@@ -52,27 +52,28 @@ export async function withSnapshot<Value>(
   }
 }
 
+/** Returns undefined if only a snapshot can show that. */
+export async function hasAuthChanged(etcd: Endpoints, known: Auth): Promise<boolean | undefined> {
+  try {
+    const { enabled, authRevision } = await etcd.call(AuthService.authStatus, {});
+    return enabled !== known.isEnabled || authRevision !== BigInt(known.revision);
+  } catch (error) {
+    // etcd 3.4 lacks the method.
+    if (!(error instanceof MigrationError) || error.code !== 'UNIMPLEMENTED') throw error;
+  }
+  const { users } = await etcd.call(AuthService.userList, {});
+  const { roles } = await etcd.call(AuthService.roleList, {});
+  return users.length + roles.length + known.users.size + known.roles.size === 0 ? false : undefined;
+}
+
 /** Only a snapshot has the hashes of passwords, so a change of the users costs another one. */
 export async function currentAuth(etcd: Endpoints, known: Auth): Promise<Auth> {
-  const isUnchanged = await etcd.call(AuthService.authStatus, {}).then(
-    ({ enabled, authRevision }) => enabled === known.isEnabled && authRevision === BigInt(known.revision),
-    async (error: unknown) => {
-      // etcd 3.4 lacks the method.
-      if (!(error instanceof MigrationError) || error.code !== 'UNIMPLEMENTED') throw error;
-      const [{ users }, { roles }] = [
-        await etcd.call(AuthService.userList, {}),
-        await etcd.call(AuthService.roleList, {}),
-      ];
-      return users.length + roles.length + known.users.size + known.roles.size === 0;
-    },
+  if ((await hasAuthChanged(etcd, known)) === false) return known;
+  return withSnapshot(
+    etcd,
+    () => undefined,
+    (database) => database.auth(),
   );
-  return isUnchanged
-    ? known
-    : withSnapshot(
-        etcd,
-        () => undefined,
-        (database) => database.auth(),
-      );
 }
 
 const watchFrom = (revision: number): WatchRequest => ({

@@ -21,6 +21,8 @@ export interface LeaseExpiryOptions extends LeaseClockOptions {
   readonly versions: () => VersionedStore | undefined;
   /** Emits when the store has changed, or another one has taken its place. */
   readonly stateChanged: Listeners<[]>;
+  /** Whether a lease cannot expire now. A renewal marks the end of each hold. */
+  readonly isHeld: (lease: Lease) => boolean;
   /** Resolves when the command is applied. */
   readonly propose: (command: LeaseCommand) => Promise<unknown>;
   /** See `PendingRenewals.find`. */
@@ -79,7 +81,7 @@ export class LeaseExpiry {
   #leases: Leases | undefined;
   /** In the order of their renewals. */
   #deadlines = new Map<LeaseId, Deadline>();
-  /** In the order in which they are due. Those with a query or a proposal under way are missing. */
+  /** In the order in which they are due. Those with a query or a proposal under way are missing, and overdue ones that are held. */
   readonly #order = new sortedBTree.default<Deadline, undefined>(undefined, compareDue);
   /** Whether some deadlines may be due earlier than `#order` says. */
   #needsReordering = false;
@@ -120,6 +122,8 @@ export class LeaseExpiry {
   remainingMs(id: LeaseId): number | undefined {
     this.#adoptAges();
     const deadline = this.#deadlines.get(id);
+    if (deadline !== undefined && this.#options.isHeld(deadline.lease))
+      return deadline.lease.ttlSeconds * 1000;
     if (this.#readMs === undefined) {
       this.#readMs = this.#leaseClock.now();
       void Promise.resolve().then(() => (this.#readMs = undefined));
@@ -263,6 +267,7 @@ export class LeaseExpiry {
       if (next === undefined || next.dueMs > probedMs || this.#isClosed) break;
       const dueMs = this.#endMs(next) + next.waitMs;
       if (dueMs > probedMs) this.#move(next, dueMs);
+      else if (this.#options.isHeld(next.lease)) this.#order.delete(next);
       else if ((next.unrenewedMs ?? -Infinity) >= next.dueMs) this.#expire(next);
       else if (this.#isQuerying) break;
       else {

@@ -2,6 +2,7 @@ import type { MemoryPlan } from '../runtime/memory-plan.js';
 import type { Login } from '../state/administration.js';
 import type { SavedKeys } from '../state/snapshot/saved-keys.js';
 import type { StateView } from '../state/snapshot/writer.js';
+import { isHeld } from '../state/changeover.js';
 import { encodeCommand } from '../state/codec/command.js';
 import { utf8Of } from '../state/codec/write-decoder.js';
 import type { HistoryName } from '../state/history-id.js';
@@ -234,6 +235,7 @@ export class Replica<Opened extends Engine = Engine> {
       findRenewals: (ids) => this.pendingRenewals.find(ids),
       versions: () => state.versions,
       stateChanged: state.changed,
+      isHeld: (lease) => state.administration.isImporting || isHeld(state.administration, lease),
       propose: (command: LeaseCommand) => log.propose(encodeCommand(command), closing),
       ...{ ...turns, log, random: settings.random },
     });

@@ -1,6 +1,7 @@
 import type { SliceBudget, Sliced } from '../runtime/time-slices.js';
 import { formerWriteGrant, grantsOf, initialAuth, type Auth } from './auth/auth.js';
 import { canWithdraw, changeAuth, type AuthChange } from './auth/changes.js';
+import type { Changeover } from './changeover.js';
 import { LeaseCoverage } from './lease-coverage.js';
 import type { ImportedChange, ImportedPart } from './mvcc/import.js';
 import type { StoreOperation } from './mvcc/operation.js';
@@ -26,6 +27,8 @@ export interface Administration {
   readonly pending: readonly ImportedChange[];
   /** Absent unless the store already has the start of that revision. */
   readonly importedPart?: ImportedPart | undefined;
+  /** Absent unless an import has fenced its source. */
+  readonly changeover?: Changeover | undefined;
   /** Absent in a cluster without shards. */
   readonly sharding?: Sharding | undefined;
   /** Absent unless the cluster was restored from a file. */

@@ -1,5 +1,6 @@
 import type { Administration } from './administration.js';
 import { authBytes, authLimitBytes, type Auth } from './auth/auth.js';
+import { ChangeoverPhase, hasChangedOver, holdsLeases, isFencing, isHeld } from './changeover.js';
 import { highestRequestLimits, restoredRevisionLimit } from './limits.js';
 import { importRevision, storeForImport, type ImportedChange } from './mvcc/import.js';
 import type { Lease } from './mvcc/leases.js';
@@ -16,15 +17,25 @@ export type ImportAction =
   /** `isComplete` is false if the last revision can continue in the next step. */
   | { readonly kind: 'changes'; readonly changes: readonly ImportedChange[]; readonly isComplete: boolean }
   | { readonly kind: 'leases'; readonly leases: readonly ImportedLease[] }
-  /** Replaces the users and roles, and opens the store. */
-  | { readonly kind: 'finish'; readonly auth: Auth };
+  /** Replaces the users and roles, and opens the store. After a fence, it holds the leases. */
+  | { readonly kind: 'finish'; readonly auth: Auth }
+  /** Announces the alarm that will stop the writes to the source. No other import can begin until this one is aborted. */
+  | { readonly kind: 'fence'; readonly sourceClusterId: string; readonly alarmId: string }
+  /** Discards the unfinished import that has this fence; without an id, any. Otherwise it has no effect. */
+  | { readonly kind: 'abort'; readonly alarmId: string | undefined }
+  /** Ends the hold on the imported leases. */
+  | { readonly kind: 'confirm' };
+
+/** Whether a step needs a state version with changeovers. */
+export const isChangeoverStep = ({ action: { kind } }: ImportStep): boolean =>
+  kind === 'fence' || kind === 'abort' || kind === 'confirm';
 
 /** A command that copies data of etcd with its revisions. Its number makes it safe to repeat. */
 export interface ImportStep {
   readonly kind: 'import';
   /** Identifies the import, so that a new one ends the one before it. */
   readonly run: string;
-  /** Counts the steps of all imports of a cluster, from 1. */
+  /** Counts the steps of all imports of a cluster, from 1. Ignored for `abort` and `confirm`, which any run can send. */
   readonly number: number;
   readonly action: ImportAction;
 }
@@ -72,18 +83,28 @@ export function importStepProblem({ run, action }: ImportStep): string | undefin
       return authBytes(action.auth) <= authLimitBytes
         ? undefined
         : `the users and roles exceed ${authLimitBytes} bytes`;
+    case 'fence':
+      return action.alarmId === '0' ? 'the alarm has the id 0' : undefined;
+    case 'abort':
+    case 'confirm':
+      return undefined;
   }
 }
 
-/** Whether an import would destroy nothing but an unfinished one. */
-export const canBeginImport = (
-  { isImporting, auth, sharding }: Administration,
+/** Whether an import would destroy nothing but an unfinished one without a fence. */
+export function canBeginImport(
+  administration: Administration,
   store: { readonly revision: number; readonly leases: { readonly size: number } },
-): boolean =>
-  isImporting ||
-  (sharding === undefined &&
-    store.revision === initialCounters.revision &&
-    store.leases.size + auth.users.size + auth.roles.size === 0);
+): boolean {
+  const { isImporting, auth, sharding } = administration;
+  if (isFencing(administration) || hasChangedOver(administration)) return false;
+  return (
+    isImporting ||
+    (sharding === undefined &&
+      store.revision === initialCounters.revision &&
+      store.leases.size + auth.users.size + auth.roles.size === 0)
+  );
+}
 
 /** Applies the complete revisions of a step, and holds back the rest. Returns a problem if the changes do not continue the store. */
 function importChanges(
@@ -115,6 +136,63 @@ function importLease({ leases }: VersionedStore, { id, ttlSeconds }: ImportedLea
   else if (present !== undefined) leases.remove(present);
 }
 
+/** An empty store that is closed to clients. */
+const emptied = ({ administration, store }: ImportTarget, compactRevision: number): ImportTarget => ({
+  administration: {
+    ...administration,
+    fence: administration.fence + 1,
+    isImporting: true,
+    pending: [],
+    importedPart: undefined,
+  },
+  store: storeForImport(compactRevision, store.limits, store.leases.lastRenewal),
+});
+
+function finish({ administration, store }: ImportTarget, auth: Auth): ImportTarget | string {
+  if (administration.pending.length > 0 || store.revision < store.compactRevision)
+    return 'the last revision is incomplete';
+  // Clients could not renew their leases during the import.
+  for (const lease of store.leases.view().entries()) importLease(store, lease);
+  const { changeover, ...rest } = administration;
+  const opened = { ...rest, fence: administration.fence + 1, isImporting: false, auth };
+  // The record of an aborted attempt ends here, so that its alarm is not cleared while this store is open.
+  if (changeover?.phase !== ChangeoverPhase.FENCING) return { store, administration: opened };
+  const holding = {
+    ...changeover,
+    phase: ChangeoverPhase.HOLDING,
+    revision: store.revision,
+    lastRenewal: store.leases.lastRenewal,
+  };
+  return { store, administration: { ...opened, changeover: holding } };
+}
+
+function abort(target: ImportTarget, alarmId: string | undefined): ImportTarget {
+  const { administration: before, store } = target;
+  const isMeant =
+    alarmId === undefined
+      ? isFencing(before) || canBeginImport(before, store)
+      : isFencing(before) && before.changeover?.alarmId === alarmId;
+  if (!isMeant) return target;
+  // No run has the empty id. Taking a step number also stops a run that has yet to begin.
+  const administration = { ...before, importRun: '', importStep: before.importStep + 1 };
+  if (!before.isImporting) return { store, administration };
+  const changeover = before.changeover && { ...before.changeover, phase: ChangeoverPhase.ABORTED };
+  return emptied({ store, administration: { ...administration, ...(changeover && { changeover }) } }, 0);
+}
+
+function confirm(target: ImportTarget): ImportTarget | string {
+  const { administration, store } = target;
+  const { changeover } = administration;
+  if (changeover === undefined || !hasChangedOver(administration))
+    return 'no import with a fence has finished';
+  if (!holdsLeases(administration)) return target;
+  // The source can have renewed a lease until now.
+  for (const lease of store.leases.view().entries())
+    if (isHeld(administration, lease)) importLease(store, lease);
+  const confirmed = { ...changeover, phase: ChangeoverPhase.CONFIRMED };
+  return { store, administration: { ...administration, changeover: confirmed } };
+}
+
 /** Returns a problem if the step is rejected. If it has changed the store before, its import cannot continue. */
 export function applyImportStep(
   target: ImportTarget,
@@ -124,18 +202,20 @@ export function applyImportStep(
 ): ImportTarget | string {
   const { administration: before, store } = target;
   const { run, number, action } = step;
+  if (isChangeoverStep(step) && !version.hasChangeovers) return 'not available';
+  if (action.kind === 'abort') return abort(target, action.alarmId);
+  if (action.kind === 'confirm') return confirm(target);
   const isOwn = run === before.importRun;
   if (isOwn && number <= before.importStep) return target;
   if (number !== before.importStep + 1 || !(action.kind === 'begin' || (isOwn && before.isImporting)))
-    return 'another import has begun';
+    return before.importRun === '' && before.importStep > 0
+      ? 'the import was aborted'
+      : 'another import has begun';
   const administration = { ...before, importRun: run, importStep: number };
-  const fence = before.fence + 1;
   if (action.kind === 'begin') {
+    if (isFencing(before)) return 'another import has fenced its source';
     if (!canBeginImport(before, store)) return 'the cluster is not empty';
-    return {
-      administration: { ...administration, fence, isImporting: true, pending: [], importedPart: undefined },
-      store: storeForImport(action.compactRevision, store.limits, store.leases.lastRenewal),
-    };
+    return emptied({ store, administration }, action.compactRevision);
   }
   if (limits !== undefined && exceedsQuota(limits, usedBytes(store)))
     return `the data exceeds the quota of ${limits.quotaBytes} bytes`;
@@ -147,11 +227,19 @@ export function applyImportStep(
     case 'leases':
       for (const lease of action.leases) importLease(store, lease);
       return { store, administration };
+    case 'fence': {
+      if (isFencing(before)) return 'the import already has a fence';
+      const { sourceClusterId, alarmId } = action;
+      const changeover = {
+        phase: ChangeoverPhase.FENCING,
+        sourceClusterId,
+        alarmId,
+        revision: 0,
+        lastRenewal: 0,
+      };
+      return { store, administration: { ...administration, changeover } };
+    }
     case 'finish':
-      if (before.pending.length > 0 || store.revision < store.compactRevision)
-        return 'the last revision is incomplete';
-      // Clients could not renew their leases during the import.
-      for (const lease of store.leases.view().entries()) importLease(store, lease);
-      return { store, administration: { ...administration, fence, isImporting: false, auth: action.auth } };
+      return finish({ store, administration }, action.auth);
   }
 }

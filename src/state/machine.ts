@@ -316,7 +316,7 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
   }
 
   /**
-   * Makes this the initial state of a new cluster (R11): with its own members, without sessions, shards, limits and alarms, and with the latest state
+   * Makes this the initial state of a new cluster (R11): with its own members, without sessions, shards, limits, alarms and held leases, and with the latest state
    * version. The cluster will issue ids that this state has never contained, and keeps a record of its origin. The change is not in the log.
    * @param revisionBump is added to the revision; unless it is 0, all earlier revisions are compacted
    */
@@ -325,8 +325,8 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     this.#state.sessions = new Sessions(this.#options.sessionParameters);
     setVersion(this.#state, latestVersion);
     this.#state.membership = foundersOf(this.#options, nextId);
-    const { sharding, layout, ...administration } = this.#state.administration;
-    if (sharding ?? layout) this.#state.administration = administration;
+    const { sharding, layout, changeover, ...administration } = this.#state.administration;
+    if (sharding ?? layout ?? changeover) this.#state.administration = administration;
     if (sharding !== undefined && this.versions !== undefined) {
       configureStore(this.versions, undefined);
       for (const { id, ttlSeconds, share } of this.versions.leases.view().entries())

@@ -69,7 +69,12 @@ export interface ViewSource {
   readonly administration?: Administration;
   readonly version?: Pick<
     StateVersion,
-    'hasAdministration' | 'fencesRenewals' | 'hasOwners' | 'defersDeletions' | 'erasesMovedKeys'
+    | 'hasAdministration'
+    | 'fencesRenewals'
+    | 'hasOwners'
+    | 'defersDeletions'
+    | 'erasesMovedKeys'
+    | 'hasChangeovers'
   >;
 }
 
@@ -117,6 +122,11 @@ export class ReadView {
   /** See `StateVersion`. */
   get hasOwners(): boolean {
     return this.source.version?.hasOwners === true;
+  }
+
+  /** See `StateVersion`. */
+  get hasChangeovers(): boolean {
+    return this.source.version?.hasChangeovers === true;
   }
 
   /** The current one, because it has no history. */

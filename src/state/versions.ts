@@ -69,6 +69,8 @@ export interface StateVersion {
   readonly hasSessionMetadata: boolean;
   /** Followers of `omnipaxos` decide with the vote of their leader (R28). */
   readonly reportsVotes: boolean;
+  /** An import can record a fence of its source, hold the imported leases, and be aborted; see changeover.ts. */
+  readonly hasChangeovers: boolean;
   /** A replica writes the snapshot format of the active version, so that replicas that are not upgraded yet can read it. */
   readonly snapshotFormat: number;
   /** Length of the digest. A version can only append fields; see `digestOf`. */
@@ -113,6 +115,7 @@ const initial: StateVersion = {
   hasSessionIdGaps: false,
   hasSessionMetadata: false,
   reportsVotes: false,
+  hasChangeovers: false,
   snapshotFormat: 1,
   digestBytes: 48,
 };
@@ -213,6 +216,7 @@ const withQuotaHeadroom: StateVersion = {
   hasSessionIdGaps: true,
   hasSessionMetadata: true,
   reportsVotes: true,
+  hasChangeovers: true,
 };
 
 const all = [

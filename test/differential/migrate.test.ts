@@ -9,7 +9,7 @@ import { compareKeys } from '../../src/migration/reads.js';
 import { parseAddress } from '../../src/rpc/address.js';
 import { CallError } from '../../src/rpc/call-error.js';
 import { duplexCall, openQuietChannel } from '../../src/rpc/channel.js';
-import { failure, put, range, remove } from '../api/etcd/etcd-client.js';
+import { failure, put, puts, range, remove, txn } from '../api/etcd/etcd-client.js';
 import { RunningCommand } from '../processes/command.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
 import { etcdMembers, type EtcdMembers } from '../support/etcd-members.js';
@@ -100,6 +100,52 @@ describe('synod migrate', () => {
     expect(await failure((await loggedIn(synod.address, 'shop'))(KVService.put, put('shop/a', '')))).to.equal(
       'no error',
     );
+  });
+
+  it('opens while leases keep expiring, and keeps a lease exactly as long as its keys', async () => {
+    await start(1);
+    const call = callAt(etcd.address);
+    for (let index = 0; index < 120; index += 1) {
+      const { ID } = await call(LeaseService.leaseGrant, { ID: 0n, TTL: BigInt(2 + (index >> 1)) });
+      await call(KVService.put, put(`service/${index}`, '', { lease: ID }));
+    }
+    const command = migrate('--timeout', '10s');
+    await command.printed('stderr', /ready for the changeover/);
+    await command.until(
+      'a lease has expired',
+      async () => (await call(KVService.range, range('service/0'))).count === 0n,
+    );
+    command.write('\n');
+    const { exit, stdout, stderr } = await command.exited;
+    expect(exit, stdout + stderr).to.equal(0);
+    expect(stderr).to.include('without --fence');
+    const { revision, leases } = JSON.parse(stdout) as { revision: number; leases: number };
+    const services = range('service/', 'service0', { revision: BigInt(revision) });
+    const { kvs } = await call(KVService.range, services);
+    expect((await callAt(synod.address)(KVService.range, services)).kvs).to.deep.equal(kvs);
+    expect(leases).to.equal(kvs.length).and.be.above(0);
+  });
+
+  it('takes deletions of leased keys for writes', async () => {
+    await start(1);
+    const call = callAt(etcd.address);
+    await call(LeaseService.leaseGrant, { ID: 1n, TTL: 9000n });
+    for (let index = 0; index < 1000; index += 100)
+      await call(
+        KVService.txn,
+        txn(
+          [],
+          Array.from({ length: 100 }, (_, more) => puts(`k${index + more}`, '', { lease: 1n })),
+        ),
+      );
+    const command = migrate('--timeout', '3s');
+    await command.printed('stderr', /ready for the changeover/);
+    command.write('\n');
+    for (let index = 0; index < 1000 && command.exit === undefined; index += 1) {
+      await call(KVService.deleteRange, remove(`k${index}`));
+      await sleep(50);
+    }
+    expect(command.stdout).to.include('etcd still receives writes');
   });
 
   itWhenExhaustive('pings etcd so rarely that a call can wait without a response', async () => {

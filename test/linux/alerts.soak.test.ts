@@ -5,12 +5,16 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, statfsSync, writeFileSync
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { ImportServiceService } from '../../gen/synod/admin/v1/admin.js';
 import { peerAddressOf } from '../../src/server/addresses.js';
+import { initialAuth } from '../../src/state/auth/auth.js';
+import { importStepToWire } from '../../src/state/codec/administration-wire.js';
 import { EtcdClient, failure, put, range } from '../api/etcd/etcd-client.js';
 import { killCommands, runCommand, RunningCommand } from '../processes/command.js';
 import { freePorts } from '../support/free-ports.js';
 import { hangLimitMs } from '../support/run-settings.js';
 import { until } from '../support/until.js';
+import { callAt } from '../support/users.js';
 import { rulesFile, startPrometheus } from './prometheus.js';
 import { run } from './run.js';
 
@@ -164,6 +168,22 @@ describe('The shipped alerts, with Prometheus and real causes', function () {
   fires(['TwoVoters'], 'one of three voters is removed', async () => {
     const members = await startCluster(3);
     return { clusters: [members], cause: () => synod(members[0], 'member remove 3') };
+  });
+
+  fires(['LeasesHeld'], 'a migration with a fence has opened the cluster', async () => {
+    const members = await startCluster(1);
+    const actions = [
+      { kind: 'begin', compactRevision: 0 },
+      { kind: 'fence', sourceClusterId: '1', alarmId: '2' },
+      { kind: 'finish', auth: initialAuth },
+    ] as const;
+    const cause = async () => {
+      for (const [index, action] of actions.entries()) {
+        const step = importStepToWire({ kind: 'import', run: 'run', number: index + 1, action });
+        await callAt(members[0].address)(ImportServiceService.apply, { step });
+      }
+    };
+    return { clusters: [members], cause };
   });
 
   fires(['NotServing', 'ReplicaNotServing'], 'the majority is lost', async () => {

@@ -1,4 +1,6 @@
 import { expect } from 'chai';
+import { initialAuth } from '../../src/state/auth/auth.js';
+import { isHeld } from '../../src/state/changeover.js';
 import { encodeCommand } from '../../src/state/codec/command.js';
 import { defaultSessionParameters } from '../../src/state/limits.js';
 import type { Command, LeaseCommand } from '../../src/state/operation.js';
@@ -31,6 +33,7 @@ class Replica {
     this.expiry = new LeaseExpiry({
       versions: () => this.versions,
       stateChanged: this.state.changed,
+      isHeld: (lease) => isHeld(this.state.administration, lease),
       propose: (command) => {
         this.proposed.push(command);
         if (!this.canPropose) return Promise.reject(new Error('there is no leader'));
@@ -137,6 +140,31 @@ describe('LeaseExpiry', () => {
     expect(replica.expiry.remainingMs('7')).to.equal(undefined);
     await replica.pass(100);
     expect(replica.clock.waiting).to.equal(0);
+  });
+
+  it('proposes no expiry of a held lease, also after a snapshot, and counts its full time from the confirmation', async () => {
+    const change = { key: 'k', value: 'v', createRevision: 2, modRevision: 2, version: 1, lease: '7' };
+    const actions = [
+      { kind: 'begin', compactRevision: 0 },
+      { kind: 'changes', changes: [change], isComplete: true },
+      { kind: 'leases', leases: [{ id: '7', ttlSeconds: 5 }] },
+      { kind: 'fence', sourceClusterId: '1', alarmId: '2' },
+      { kind: 'finish', auth: initialAuth },
+    ] as const;
+    log = actions.map((action, index) => ({ kind: 'import', run: 'run', number: index + 1, action }));
+    replica = new Replica(log);
+    replica.expiry.start();
+    replica.catchUp();
+    await replica.pass(8000);
+    install(replica.state, chunksOf(replica.state));
+    await replica.pass(8000);
+    expect(replica.expiry.remainingMs('7')).to.equal(5000);
+    log.push({ kind: 'import', run: 'other', number: 0, action: { kind: 'confirm' } });
+    replica.catchUp();
+    await replica.pass(4999);
+    expect(replica.proposed).to.deep.equal([]);
+    await replica.pass(1);
+    expect(replica.hasLease).to.equal(false);
   });
 
   it('ends a lease although each probe waits behind writes for longer than an outage', async () => {

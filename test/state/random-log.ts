@@ -156,9 +156,16 @@ export class RandomLog {
         kind: { $case: 'step', value: { move, step: this.#pick(Step.BEGIN, Step.FREEZE), piece: undefined } },
       },
     );
-    const action = administration.isImporting
+    const usual = administration.isImporting
       ? ({ kind: 'finish', auth: administration.auth } as const)
       : ({ kind: 'begin', compactRevision: 0 } as const);
+    const fence = { kind: 'fence', sourceClusterId: '1', alarmId: '2' } as const;
+    const action = this.state.version.hasChangeovers
+      ? this.#pick(usual, usual, administration.isImporting ? fence : { kind: 'confirm' as const }, {
+          kind: 'abort',
+          alarmId: '2',
+        })
+      : usual;
     return this.#pick(
       { kind: 'get', key: this.#pick('a', 'b') },
       this.#pick(

@@ -211,7 +211,12 @@ export const fieldKinds: Readonly<Record<string, Readonly<Record<string, Kind>>>
     changes: 'any',
     leases: 'any',
     finish: 'any',
+    fence: 'any',
+    abort: 'any',
+    confirm: 'any',
   },
+  'synod.admin.v1.ImportFence': { source_cluster_id: 'unknownId', alarm_id: 'unknownId' },
+  'synod.admin.v1.ImportAbort': { alarm_id: 'unknownId' },
   'synod.admin.v1.ImportedChanges': { changes: 'any', is_complete: 'any' },
   'synod.admin.v1.ImportedChange': {
     key: 'key',

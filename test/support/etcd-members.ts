@@ -25,8 +25,14 @@ export async function etcdMembers(
   parent: string,
   count: number,
   flags: readonly string[] = [],
+  {
+    program = programOf(product, 'etcd'),
+    hasTls = false,
+  }: { program?: readonly string[]; hasTls?: boolean } = {},
 ) {
-  const all = (await freePorts(2 * count)).map((port) => `127.0.0.1:${port}`);
+  const all = (await freePorts((hasTls ? 3 : 2) * count)).map((port) => `127.0.0.1:${port}`);
+  /** Second client addresses, for which the flags name the certificates. */
+  const tlsAddresses = all.splice(2 * count);
   const [addresses, peers] = [all.slice(0, count), all.slice(count).map((address) => `http://${address}`)];
   const indexes = [...addresses.keys()];
   const daemons: TestProcess[] = [];
@@ -45,9 +51,12 @@ export async function etcdMembers(
   const page = async (index: number, path: string) =>
     (await fetch(`http://${addresses[index]}${path}`)).text();
   const startOne = (index: number) => {
-    const urls = ['listen', 'advertise'].map((use) => `--${use}-client-urls=http://${addresses[index]}`);
+    const tlsUrl = hasTls ? `,https://${tlsAddresses[index]}` : '';
+    const urls = ['listen', 'advertise'].map(
+      (use) => `--${use}-client-urls=http://${addresses[index]}${tlsUrl}`,
+    );
     const daemon = new TestProcess([
-      ...programOf(product, 'etcd'),
+      ...program,
       ...identity(index),
       ...urls,
       `--listen-peer-urls=${peers[index]}`,
@@ -57,7 +66,7 @@ export async function etcdMembers(
     return daemon.until(`${product} serves`, async () => (await page(index, '/health')).includes('"true"'));
   };
   return {
-    ...{ addresses, peers, daemons, directoryOf, page, address: addresses[0]! },
+    ...{ addresses, tlsAddresses, peers, daemons, directoryOf, page, address: addresses[0]! },
     start: (started = indexes) => Promise.all(started.map(startOne)),
     stop: (signal?: NodeJS.Signals) => Promise.all(daemons.map((daemon) => daemon.stop(signal))),
     restore: (file: string, ...more: string[]) =>

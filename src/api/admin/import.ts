@@ -3,9 +3,10 @@ import { invalidArgument } from '../../replica/call-errors.js';
 import { CallError } from '../../rpc/call-error.js';
 import { parseField } from '../../rpc/decoding.js';
 import { importStepFromWire } from '../../state/codec/administration-wire.js';
-import { canBeginImport, importStepProblem } from '../../state/import-steps.js';
+import { canBeginImport, importStepProblem, isChangeoverStep } from '../../state/import-steps.js';
 import { checkAdministration } from '../call/availability.js';
 import { barrier, frontendFor, type CalledReplica } from '../call/call.js';
+import { notUpgraded } from '../etcd/errors.js';
 import { unary, type Method } from '../method.js';
 
 /** The method of `ImportService`. */
@@ -13,8 +14,11 @@ export const importMethod = (replica: CalledReplica): Method =>
   unary(service.apply, { permission: 'admin', waitsForLeader: true }, async ({ step: message }, context) => {
     const call = { ...context, waitsForLeader: context.clusterId === undefined };
     const step = message && parseField(() => importStepFromWire(message));
-    if (step === undefined) await barrier(call, replica);
+    const needsChangeovers = step !== undefined && isChangeoverStep(step);
+    if (step === undefined || (needsChangeovers && !replica.view().hasChangeovers))
+      await barrier(call, replica);
     checkAdministration(replica, 'data cannot be imported');
+    if (needsChangeovers && !replica.view().hasChangeovers) throw notUpgraded('etcd cannot be fenced');
     const invalid = step && importStepProblem(step);
     if (invalid !== undefined) throw invalidArgument('BAD_REQUEST', invalid);
     const result = step && (await frontendFor(call, replica).propose(step, call));
@@ -24,5 +28,11 @@ export const importMethod = (replica: CalledReplica): Method =>
     if (problem !== undefined)
       throw new CallError({ code: 'FAILED_PRECONDITION', reason: 'BAD_REQUEST', message: problem });
     const view = replica.view();
-    return { lastStep: view.administration.importStep, canBegin: canBeginImport(view.administration, view) };
+    const { administration } = view;
+    return {
+      lastStep: administration.importStep,
+      canBegin: canBeginImport(administration, view),
+      canFence: view.hasChangeovers,
+      changeover: administration.changeover,
+    };
   });

@@ -1,11 +1,16 @@
 import { InterceptingCall, type Client, type Interceptor } from '@grpc/grpc-js';
 import { parseAddress } from '../../rpc/address.js';
 import { openQuietChannel } from '../../rpc/channel.js';
-import { clientFiles, openClientChannel, type ClientTls } from '../../rpc/client-channel.js';
+import {
+  clientFiles,
+  openClientChannel,
+  type ClientCredentials,
+  type ClientTls,
+} from '../../rpc/client-channel.js';
 import { passwordLogin } from '../../rpc/login.js';
 import { importKey } from '../../rpc/metadata.js';
 import { errorMessage } from '../../runtime/errors.js';
-import { clientCredentials, passwordFrom, tlsFiles, type CredentialFlags } from '../credentials.js';
+import { passwordFrom, tlsFiles, type CredentialFlags } from '../credentials.js';
 import { wrongUsage } from '../errors.js';
 import { parseUrl, type Url } from '../etcd/members.js';
 
@@ -52,9 +57,8 @@ export async function channelsToEtcd(flags: ClusterFlags): Promise<Client[]> {
   });
 }
 
-/** @param run the id of the import, which lets these channels read the closed store @throws CommandFailure */
-export async function channelsToSynod(flags: ClusterFlags, run: string): Promise<Client[]> {
-  const credentials = await clientCredentials(flags);
+/** @param run the id of the import, which lets these channels read the closed store */
+export function channelsToSynod(flags: ClusterFlags, credentials: ClientCredentials, run: string): Client[] {
   const withRun: Interceptor = (options, nextCall) =>
     new InterceptingCall(nextCall(options), {
       start: (metadata, listener, next) => {

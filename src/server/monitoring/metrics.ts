@@ -14,6 +14,7 @@ import type { LogTimes } from './log-times.js';
 import { queueMetrics } from './queue-metrics.js';
 import { prefixQuotaMetrics } from './quota-metrics.js';
 import { shardMetrics } from './shard-metrics.js';
+import { holdsLeases } from '../../state/changeover.js';
 import { hasAlarm, usedBytes } from '../../state/quota.js';
 import type { ReadView } from '../../state/read-view.js';
 
@@ -173,6 +174,11 @@ const stateMetrics = (
   gauge('synod_history_bytes', 'Total size of superseded key versions.', versions?.historyBytes),
   gauge('synod_sessions', 'Number of open client sessions.', status.openSessions),
   gauge('synod_leases', 'Number of leases.', versions?.leases.size),
+  gauge(
+    'synod_leases_held',
+    'Whether the leases from etcd are held until a migration is confirmed.',
+    versions && holdsLeases(versions.administration),
+  ),
   gauge('synod_watches', 'Number of client watches on this replica.', watches),
   counter(
     'synod_digest_checks_total',

@@ -121,6 +121,12 @@ function actionToWire(action: ImportAction): wire.ImportStep['action'] {
       return { $case: 'leases', value: { leases: [...action.leases] } };
     case 'finish':
       return { $case: 'finish', value: authToWire(action.auth) };
+    case 'fence':
+      return { $case: 'fence', value: { sourceClusterId: action.sourceClusterId, alarmId: action.alarmId } };
+    case 'abort':
+      return { $case: 'abort', value: { alarmId: action.alarmId ?? '0' } };
+    case 'confirm':
+      return { $case: 'confirm', value: {} };
   }
 }
 
@@ -138,6 +144,12 @@ function actionFromWire(action: wire.ImportStep['action']): ImportAction {
       return { kind: 'leases', leases: action.value.leases };
     case 'finish':
       return { kind: 'finish', auth: authFromWire(action.value) };
+    case 'fence':
+      return { kind: 'fence', ...action.value };
+    case 'abort':
+      return { kind: 'abort', alarmId: action.value.alarmId === '0' ? undefined : action.value.alarmId };
+    case 'confirm':
+      return { kind: 'confirm' };
     case undefined:
       throw new RangeError('the step of the import is of an unknown kind');
   }
@@ -191,6 +203,7 @@ export function decodeAdministration(bytes: Uint8Array): Administration {
     auth,
     pending,
     importedPart,
+    changeover,
     sharding,
     origin,
     layout,
@@ -205,6 +218,7 @@ export function decodeAdministration(bytes: Uint8Array): Administration {
     auth: authFromWire(auth),
     pending: pending.map(changeFromWire),
     ...(importedPart && { importedPart }),
+    ...(changeover && { changeover }),
     ...(sharding && { sharding }),
     ...(origin && { origin }),
     ...(layout && { layout }),

@@ -2,7 +2,7 @@ import type { SliceBudget, Sliced } from '../../runtime/time-slices.js';
 import { transact, type WriteGuard } from './evaluator.js';
 import { withPrefix } from './key-range.js';
 import { deleteLeased } from './large-deletions.js';
-import { isTimed, type LeaseShare } from './leases.js';
+import { isTimed, type Lease, type LeaseShare } from './leases.js';
 import type { VersionedStore } from './store.js';
 import {
   revisionRefusal,
@@ -79,12 +79,16 @@ function* revokeLease(
   return { revision: store.revision, changes, succeeded: [] };
 }
 
-/** Renews the leases that exist, and returns their ids. */
-export function renewLeases(store: VersionedStore, ids: readonly LeaseId[]): LeaseId[] {
+/** Renews the leases that exist, and returns their ids. A held lease stays as it is. */
+export function renewLeases(
+  store: VersionedStore,
+  ids: readonly LeaseId[],
+  isHeld?: (lease: Lease) => boolean,
+): LeaseId[] {
   return ids.filter((id) => {
     const lease = store.leases.get(id);
     if (lease === undefined || !isTimed(lease)) return false;
-    store.leases.renew(id, lease.ttlSeconds, lease.share);
+    if (isHeld?.(lease) !== true) store.leases.renew(id, lease.ttlSeconds, lease.share);
     return true;
   });
 }

@@ -1,4 +1,5 @@
 import type { Sliced } from '../../runtime/time-slices.js';
+import { isHeld } from '../changeover.js';
 import { utf8Of } from '../codec/write-decoder.js';
 import { renewLeases, expireLease } from '../mvcc/operation.js';
 import { notAvailable, type GetOperation, type Result, type LeaseCommand } from '../operation.js';
@@ -31,7 +32,8 @@ export const keysPart: Part<'get' | LeaseCommand['kind']> = {
         const store = state.store.versions;
         if (store === undefined) return notAvailable;
         if (state.version.fencesRenewals && isFenced(state, issuer)) return rightsChanged;
-        return { kind: 'leases-renewed', ids: renewLeases(store, ids) };
+        const renewed = renewLeases(store, ids, (lease) => isHeld(state.administration, lease));
+        return { kind: 'leases-renewed', ids: renewed };
       },
     },
     'expire-lease': {
@@ -40,6 +42,9 @@ export const keysPart: Part<'get' | LeaseCommand['kind']> = {
       *apply({ state, budget }, { id, renewal }): Sliced<Result> {
         const store = state.store.versions;
         if (store === undefined) return notAvailable;
+        const lease = store.leases.get(id);
+        if (lease !== undefined && isHeld(state.administration, lease))
+          return { kind: 'lease-expired', expired: false };
         const { revision } = store;
         const { isImporting, sharding } = state.administration;
         const isDeferred = isImporting || beginEnding(sharding, store, id, renewal);

@@ -11,6 +11,7 @@ import {
 } from '../../../gen/synod/shard/v1/state.js';
 import type { Sliced } from '../../runtime/time-slices.js';
 import type { Administration } from '../administration.js';
+import { holdsLeases } from '../changeover.js';
 import { decodeAdministration } from '../codec/administration-wire.js';
 import { untilCompacted } from '../mvcc/history.js';
 import { initialCounters, type VersionedStore } from '../mvcc/store.js';
@@ -119,6 +120,7 @@ function withChange(
   const { sharding = root && onlyGroup(root) } = before;
   if (sharding?.group !== rootGroup) return 'only group 1 changes the map';
   if (before.isImporting) return 'the cluster is closed until `synod migrate` completes';
+  if (holdsLeases(before)) return 'the cluster holds the leases of etcd until `synod migrate --confirm`';
   if (kind?.$case === 'vacate' && !version.hasVacantGroups) return notUpgraded;
   if (
     (kind?.$case === 'replace' || kind?.$case === 'vacate') &&

@@ -73,6 +73,7 @@ const always = (isWhole: NonNullable<Row['isWhole']>) => async (world: World, ou
 const server = { runs: /"event":"(serving|listening)"|view service/, noOutput: 'its output is a log' };
 const lease = { before: 'lease grant 600 @' };
 const alone = { noOutput: 'a cluster of one replica refuses it' };
+const needsEtcd = { noOutput: 'it needs etcd; differential/fence kills it at every step' };
 const program = { noOutput: 'its program has the output' };
 const etcdutl = { stopped: 130, reads: '$IN/saved.db' };
 const restore = 'snapshot restore $IN/saved.synod --data-dir $OUT/data';
@@ -186,6 +187,9 @@ const table: readonly (Row | string)[] = [
   },
   'etcdutl version',
   { line: 'migrate --from $LIVE @', stopped: 3, ...alone },
+  { line: 'migrate --fence --from $LIVE @', stopped: 3, ...needsEtcd },
+  { line: 'migrate --abort --from $LIVE @', stopped: 3, ...needsEtcd },
+  { line: 'migrate --confirm --from $LIVE @', stopped: 3, ...needsEtcd },
   { line: 'check --duration 200ms @', stopped: 5 },
   'sim --engine paxos --seed 1 --operations 20',
   { line: 'sim --engine paxos --seeds 100000 --jobs 1', runs: /seeds/, noOutput: 'the row above has it' },

@@ -24,6 +24,19 @@ export const protobufPackage = "synod.admin.v1";
 
 export const protobufFileName = "synod/admin/v1/admin.proto";
 
+export enum ChangeoverPhase {
+  UNSPECIFIED = 0,
+  /** FENCING - The store is closed, and the source may have the alarm. */
+  FENCING = 1,
+  /** ABORTED - The import can never finish, so its alarm may be cleared. */
+  ABORTED = 2,
+  /** HOLDING - The store is open, and the imported leases do not expire. */
+  HOLDING = 3,
+  /** CONFIRMED - The source is stopped, and all leases expire. */
+  CONFIRMED = 4,
+  UNRECOGNIZED = -1,
+}
+
 export interface ApplyRequest {
   /** If absent, the call changes nothing. */
   step: ImportStep | undefined;
@@ -32,15 +45,18 @@ export interface ApplyRequest {
 export interface ApplyResponse {
   /** Number of the last step that was applied. */
   lastStep: number;
-  /** The cluster is empty, or holds an unfinished import. */
+  /** The cluster is empty, or holds an unfinished import that has not fenced its source. */
   canBegin: boolean;
+  /** The state version has the steps `fence`, `abort` and `confirm`. */
+  canFence: boolean;
+  changeover?: Changeover | undefined;
 }
 
 /** ImportStep is one command of an import. */
 export interface ImportStep {
   /** Random id of the import. */
   run: string;
-  /** Counts the steps of all imports of a cluster, from 1. */
+  /** Counts the steps of all imports of a cluster, from 1. Ignored for `abort` and `confirm`. */
   number: number;
   action:
     | //
@@ -54,7 +70,42 @@ export interface ImportStep {
     | //
     /** Replaces the users and roles, and opens the store to clients. */
     { $case: "finish"; value: Auth }
+    | //
+    /** Announces the alarm that will stop the writes to the source. From state version 16 on. */
+    { $case: "fence"; value: ImportFence }
+    | //
+    /** Discards an unfinished import, so that it can never finish. From state version 16 on. */
+    { $case: "abort"; value: ImportAbort }
+    | //
+    /** Ends the hold on the imported leases. From state version 16 on. */
+    { $case: "confirm"; value: ImportConfirmation }
     | undefined;
+}
+
+export interface ImportFence {
+  sourceClusterId: string;
+  /** The member id under which the alarm is raised. Each attempt invents its own. */
+  alarmId: string;
+}
+
+export interface ImportAbort {
+  /** Limits the step to the import with this fence. With 0, it discards any unfinished import. */
+  alarmId: string;
+}
+
+/** ImportConfirmation is the operator's statement that the source is stopped and cannot restart. */
+export interface ImportConfirmation {
+}
+
+/** Changeover records the last import that has fenced its source. */
+export interface Changeover {
+  phase: ChangeoverPhase;
+  sourceClusterId: string;
+  alarmId: string;
+  /** The revision at which the store was opened, or 0. */
+  revision: number;
+  /** The highest renewal number of an imported lease when the store was opened, or 0. */
+  lastRenewal: number;
 }
 
 export interface ImportedChanges {
@@ -113,6 +164,10 @@ export interface Administration {
   /** From state version 15 on, and absent unless the cluster was restored from a known history. */
   parentHistoryId?:
     | string
+    | undefined;
+  /** From state version 16 on, and absent unless an import has fenced its source. */
+  changeover?:
+    | Changeover
     | undefined;
   /** From state version 15 on, and absent until the first quota is set. */
   quotas?:
@@ -285,7 +340,7 @@ export const ApplyRequest: MessageFns<ApplyRequest> = {
 };
 
 function createBaseApplyResponse(): ApplyResponse {
-  return { lastStep: 0, canBegin: false };
+  return { lastStep: 0, canBegin: false, canFence: false, changeover: undefined };
 }
 
 export const ApplyResponse: MessageFns<ApplyResponse> = {
@@ -295,6 +350,12 @@ export const ApplyResponse: MessageFns<ApplyResponse> = {
     }
     if (message.canBegin !== false) {
       writer.uint32(16).bool(message.canBegin);
+    }
+    if (message.canFence !== false) {
+      writer.uint32(24).bool(message.canFence);
+    }
+    if (message.changeover !== undefined) {
+      Changeover.encode(message.changeover, writer.uint32(34).fork()).join();
     }
     return writer;
   },
@@ -326,6 +387,22 @@ export const ApplyResponse: MessageFns<ApplyResponse> = {
             }
 
             message.canBegin = reader.bool();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.canFence = reader.bool();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.changeover = Changeover.decode(reader, reader.uint32());
             continue;
           }
         }
@@ -365,6 +442,15 @@ export const ImportStep: MessageFns<ImportStep> = {
         break;
       case "finish":
         Auth.encode(message.action.value, writer.uint32(50).fork()).join();
+        break;
+      case "fence":
+        ImportFence.encode(message.action.value, writer.uint32(58).fork()).join();
+        break;
+      case "abort":
+        ImportAbort.encode(message.action.value, writer.uint32(66).fork()).join();
+        break;
+      case "confirm":
+        ImportConfirmation.encode(message.action.value, writer.uint32(74).fork()).join();
         break;
     }
     return writer;
@@ -429,6 +515,258 @@ export const ImportStep: MessageFns<ImportStep> = {
             }
 
             message.action = { $case: "finish", value: Auth.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.action = { $case: "fence", value: ImportFence.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.action = { $case: "abort", value: ImportAbort.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 9: {
+            if (tag !== 74) {
+              break;
+            }
+
+            message.action = { $case: "confirm", value: ImportConfirmation.decode(reader, reader.uint32()) };
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseImportFence(): ImportFence {
+  return { sourceClusterId: "0", alarmId: "0" };
+}
+
+export const ImportFence: MessageFns<ImportFence> = {
+  encode(message: ImportFence, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.sourceClusterId !== "0") {
+      writer.uint32(8).uint64(message.sourceClusterId);
+    }
+    if (message.alarmId !== "0") {
+      writer.uint32(16).uint64(message.alarmId);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ImportFence {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseImportFence();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.sourceClusterId = reader.uint64().toString();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.alarmId = reader.uint64().toString();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseImportAbort(): ImportAbort {
+  return { alarmId: "0" };
+}
+
+export const ImportAbort: MessageFns<ImportAbort> = {
+  encode(message: ImportAbort, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.alarmId !== "0") {
+      writer.uint32(8).uint64(message.alarmId);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ImportAbort {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseImportAbort();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.alarmId = reader.uint64().toString();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseImportConfirmation(): ImportConfirmation {
+  return {};
+}
+
+export const ImportConfirmation: MessageFns<ImportConfirmation> = {
+  encode(_: ImportConfirmation, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ImportConfirmation {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseImportConfirmation();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseChangeover(): Changeover {
+  return { phase: 0, sourceClusterId: "0", alarmId: "0", revision: 0, lastRenewal: 0 };
+}
+
+export const Changeover: MessageFns<Changeover> = {
+  encode(message: Changeover, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.phase !== 0) {
+      writer.uint32(8).int32(message.phase);
+    }
+    if (message.sourceClusterId !== "0") {
+      writer.uint32(16).uint64(message.sourceClusterId);
+    }
+    if (message.alarmId !== "0") {
+      writer.uint32(24).uint64(message.alarmId);
+    }
+    if (message.revision !== 0) {
+      writer.uint32(32).uint64(message.revision);
+    }
+    if (message.lastRenewal !== 0) {
+      writer.uint32(40).uint64(message.lastRenewal);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Changeover {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseChangeover();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.phase = reader.int32() as any;
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.sourceClusterId = reader.uint64().toString();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.alarmId = reader.uint64().toString();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.revision = longToNumber(reader.uint64());
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.lastRenewal = longToNumber(reader.uint64());
             continue;
           }
         }
@@ -718,6 +1056,7 @@ function createBaseAdministration(): Administration {
     layout: undefined,
     importedPart: undefined,
     parentHistoryId: undefined,
+    changeover: undefined,
     quotas: undefined,
     prefixUses: undefined,
   };
@@ -757,6 +1096,9 @@ export const Administration: MessageFns<Administration> = {
     }
     if (message.parentHistoryId !== undefined) {
       writer.uint32(90).string(message.parentHistoryId);
+    }
+    if (message.changeover !== undefined) {
+      Changeover.encode(message.changeover, writer.uint32(98).fork()).join();
     }
     if (message.quotas !== undefined) {
       QuotaTable.encode(message.quotas, writer.uint32(162).fork()).join();
@@ -866,6 +1208,14 @@ export const Administration: MessageFns<Administration> = {
             }
 
             message.parentHistoryId = reader.string();
+            continue;
+          }
+          case 12: {
+            if (tag !== 98) {
+              break;
+            }
+
+            message.changeover = Changeover.decode(reader, reader.uint32());
             continue;
           }
           case 20: {

@@ -1,0 +1,259 @@
+/**
+ * A migration that stops the writes to etcd itself; state/changeover.ts has its replicated half. The order of the steps makes it safe
+ * to die anywhere: Synod records the fence before the alarm is raised, and the abort before the alarm is cleared. The step `finish` is the
+ * only point of decision. Its outcome can be unknown, so nothing but Synod's response permits clearing the alarm.
+ */
+
+import type { ApplyResponse } from '../../gen/synod/admin/v1/admin.js';
+import type { Auth } from '../state/auth/auth.js';
+import { ChangeoverPhase, hasChangedOver, isFencing, type Changeover } from '../state/changeover.js';
+import { clearAlarm, foreignAlarm, hasAlarm, raiseAlarm, rejectsWrites } from './alarm.js';
+import { Copy, importStateOf, sendStep, type MigrationOptions } from './copy.js';
+import { MigrationError } from './endpoints.js';
+import { confirmStopped, watchUntilConfirmed } from './hold.js';
+import { targetObstacle, type Migrated } from './migration.js';
+import { clusterIdOf, leaseIdsOf, overdueLeases, respondingClusters, revisionOf } from './reads.js';
+import { currentAuth, hasAuthChanged } from './source.js';
+
+/** What this run knows of the two clusters, for the message of a failure. */
+export type Standing =
+  /** It has changed nothing in etcd. */
+  | 'unchanged'
+  /** etcd may have the alarm, and Synod may have opened. */
+  | 'undecided'
+  /** Synod cannot open, but etcd may still have the alarm. */
+  | 'aborted'
+  /** Synod cannot open, and the alarm is cleared. */
+  | 'cleared'
+  /** Synod is open, and holds the imported leases. */
+  | 'holding'
+  /** The hold has ended. */
+  | 'confirmed';
+
+export interface FenceOptions extends MigrationOptions {
+  /** The member id that this attempt invents for its alarm. */
+  readonly alarmId: string;
+  /** Whether the calls to Synod identify a user. */
+  readonly hasCredentials: boolean;
+  readonly onNote: (text: string) => void;
+}
+
+/** The writes stop only once a round of catching up is this short, because the pause has one such round. */
+const lagLimitMs = 500;
+
+export const cannotFence = 'a fence and an abort need state version 16; upgrade all replicas of Synod';
+
+export const needsCredentials =
+  "etcd's authentication will apply in Synod once it opens; give --user or --cert of a user with the role root";
+
+export class FencedMigration {
+  standing: Standing = 'unchanged';
+
+  constructor(private readonly options: FenceOptions) {}
+
+  /**
+   * Moves the data, and returns when the operator has confirmed that etcd is stopped. After an earlier run has opened Synod, only the
+   * revision is known.
+   * @param checkNewAttempt can throw before the import, unless this run continues a changeover that has left etcd fenced
+   * @throws MigrationError
+   */
+  async run(checkNewAttempt: () => void): Promise<Migrated | Pick<Migrated, 'revision'>> {
+    const state = await importStateOf(this.options.synod);
+    const moved = hasChangedOver(state) ? undefined : await this.#move(state, checkNewAttempt);
+    const changeover = moved?.changeover ?? state.changeover;
+    if (changeover === undefined) throw new MigrationError('Synod has no record of the fence');
+    if (changeover.phase === ChangeoverPhase.HOLDING) {
+      this.standing = 'holding';
+      const loss = await watchUntilConfirmed(this.options, changeover);
+      this.standing = 'confirmed';
+      if (loss !== undefined) throw new MigrationError(loss);
+    } else await this.#checkNoOtherSource(changeover);
+    return moved?.result ?? { revision: changeover.revision };
+  }
+
+  /** Discards any unfinished import, and clears its alarm. Returns the ids of the leases that have run out meanwhile. @throws MigrationError */
+  async abort(): Promise<string[]> {
+    const { etcd, synod } = this.options;
+    this.standing = 'undecided';
+    if (!(await importStateOf(synod)).canFence) {
+      this.standing = 'unchanged';
+      throw new MigrationError(cannotFence);
+    }
+    const state = await sendStep(this.options, 0, { kind: 'abort', alarmId: undefined });
+    if (isFencing(state)) throw new MigrationError('another migration has begun meanwhile');
+    if (!state.canBegin) {
+      this.standing = standingOf(state);
+      throw new MigrationError('Synod is open, so there is no migration to abort');
+    }
+    this.standing = 'aborted';
+    const { changeover } = state;
+    if (changeover !== undefined) await this.#checkSource(changeover);
+    const isFenced = changeover !== undefined && (await hasAlarm(etcd, changeover.alarmId));
+    const leases = isFenced ? await leaseIdsOf(etcd) : [];
+    if (isFenced) await clearAlarm(etcd, changeover.alarmId);
+    this.standing = isFenced ? 'cleared' : 'unchanged';
+    await this.#checkNoForeignAlarm();
+    return overdueLeases(etcd, leases);
+  }
+
+  /** Ends the hold on the imported leases. Returns the revision at which Synod opened. @throws MigrationError */
+  async confirm(): Promise<number> {
+    const state = await importStateOf(this.options.synod);
+    const { changeover } = state;
+    if (changeover === undefined || !hasChangedOver(state))
+      throw new MigrationError('there is nothing to confirm: no migration with --fence has opened Synod');
+    this.standing = standingOf(state);
+    if (changeover.phase === ChangeoverPhase.HOLDING) await confirmStopped(this.options, changeover);
+    return changeover.revision;
+  }
+
+  async #move(found: ApplyResponse, checkNewAttempt: () => void): Promise<{ result: Migrated; changeover: Changeover | undefined }> {
+    const { etcd, hasCredentials } = this.options;
+    if (!found.canFence) throw new MigrationError(cannotFence);
+    const { state, wasFenced } = await this.#endEarlierAttempt(found);
+    if (!wasFenced) checkNewAttempt();
+    const obstacle = targetObstacle(state);
+    if (obstacle !== undefined) throw new MigrationError(obstacle);
+    await this.#checkNoForeignAlarm();
+    const sourceClusterId = await clusterIdOf(etcd);
+    const copy = new Copy(this.options, state.lastStep);
+    const checkAuth = ({ isEnabled }: Auth): void => {
+      if (isEnabled && !hasCredentials) throw new MigrationError(needsCredentials);
+    };
+    const known = await copy.follow(checkAuth);
+    const keys = await copy.compare();
+    const auth = (await hasAuthChanged(etcd, known)) === true ? await currentAuth(etcd, known) : known;
+    checkAuth(auth);
+    await this.#checkNoForeignAlarm();
+    await this.#shortenLag(copy);
+    const startMs = performance.now();
+    const { changeover, users } = await this.#changeOver(copy, sourceClusterId, auth);
+    const changeoverMs = Math.round(performance.now() - startMs);
+    return {
+      changeover,
+      result: { revision: copy.revision, keys, leases: copy.leaseCount, users, changeoverMs },
+    };
+  }
+
+  /** Clients must not wait for a new import, so etcd accepts writes again first. */
+  async #endEarlierAttempt(found: ApplyResponse): Promise<{ state: ApplyResponse; wasFenced: boolean }> {
+    if (found.changeover === undefined) return { state: found, wasFenced: false };
+    const { etcd, onNote } = this.options;
+    const { alarmId } = found.changeover;
+    if (isFencing(found)) {
+      this.standing = 'undecided';
+      await this.#checkSource(found.changeover);
+    }
+    const state = isFencing(found) ? await sendStep(this.options, 0, { kind: 'abort', alarmId }) : found;
+    if (!canClear(state, alarmId)) throw new MigrationError('another run has opened Synod meanwhile');
+    this.standing = 'aborted';
+    const wasFenced = await hasAlarm(etcd, alarmId);
+    if (wasFenced) {
+      await clearAlarm(etcd, alarmId);
+      onNote('the earlier attempt is aborted, and etcd accepts writes again');
+    }
+    this.standing = 'cleared';
+    return { state, wasFenced };
+  }
+
+  /** Does all that can be done before the pause. */
+  async #shortenLag(copy: Copy): Promise<void> {
+    await copy.copyLeases();
+    await copy.catchUp('comparing');
+    const endMs = performance.now() + this.options.etcd.timeoutMs;
+    for (;;) {
+      await copy.copyLeases();
+      const startMs = performance.now();
+      await copy.catchUp('comparing');
+      if (performance.now() - startMs <= lagLimitMs) return;
+      if (performance.now() > endMs)
+        throw new MigrationError('Synod does not keep up with the writes to etcd');
+    }
+  }
+
+  /** The pause. Any failure aborts the attempt, unless Synod responds that it has opened. */
+  async #changeOver(
+    copy: Copy,
+    sourceClusterId: string,
+    known: Auth,
+  ): Promise<{ changeover: Changeover | undefined; users: number }> {
+    const { etcd, alarmId } = this.options;
+    let auth = known;
+    try {
+      await copy.send({ kind: 'fence', sourceClusterId, alarmId });
+      this.standing = 'undecided';
+      await raiseAlarm(etcd, alarmId);
+      await copy.catchUp('fencing');
+      await copy.copyLeases();
+      auth = await this.#finalAuth(known);
+      await copy.checkRevision();
+      await this.#checkFence(copy.revision);
+      const { changeover } = await copy.send({ kind: 'finish', auth });
+      return { changeover, users: auth.users.size };
+    } catch (error) {
+      etcd.signal.throwIfAborted();
+      const changeover = await this.#abortOwn().catch((failure: unknown) => {
+        if (!(failure instanceof MigrationError)) throw failure;
+      });
+      if (changeover === undefined) throw error;
+      return { changeover, users: auth.users.size };
+    }
+  }
+
+  /** A snapshot would prolong the pause, so one is taken only if etcd cannot report whether its users have changed. */
+  async #finalAuth(known: Auth): Promise<Auth> {
+    const { etcd } = this.options;
+    const hasChanged = await hasAuthChanged(etcd, known);
+    if (hasChanged === true) throw new MigrationError('the users of etcd have changed during the changeover');
+    return hasChanged === false ? known : currentAuth(etcd, known);
+  }
+
+  async #checkFence(revision: number): Promise<void> {
+    const { etcd, alarmId } = this.options;
+    await this.#checkNoForeignAlarm(alarmId);
+    const holds =
+      (await hasAlarm(etcd, alarmId)) && (await rejectsWrites(etcd)) && (await revisionOf(etcd)) === revision;
+    if (!holds) throw new MigrationError('the alarm has not stopped the writes to etcd; was it disarmed?');
+  }
+
+  /** Returns the record instead if this attempt has finished. */
+  async #abortOwn(): Promise<Changeover | undefined> {
+    const { etcd, alarmId } = this.options;
+    const state = await sendStep(this.options, 0, { kind: 'abort', alarmId });
+    if (hasChangedOver(state) && state.changeover?.alarmId === alarmId) return state.changeover;
+    if (!canClear(state, alarmId)) return undefined;
+    this.standing = 'aborted';
+    await clearAlarm(etcd, alarmId);
+    // A run that has replaced this one may have its own alarm.
+    this.standing = state.changeover?.alarmId === alarmId ? 'cleared' : 'unchanged';
+    return undefined;
+  }
+
+  async #checkSource({ sourceClusterId }: Changeover): Promise<void> {
+    if ((await clusterIdOf(this.options.etcd)) !== sourceClusterId)
+      throw new MigrationError(`--from does not lead to the fenced cluster, whose id is ${sourceClusterId}`);
+  }
+
+  /** A complete migration is no success for a command that names another running cluster. */
+  async #checkNoOtherSource({ sourceClusterId }: Changeover): Promise<void> {
+    const own = await clusterIdOf(this.options.synod);
+    const ids = await respondingClusters(this.options.etcd);
+    if (ids.some((id) => id !== sourceClusterId && id !== own))
+      throw new MigrationError('Synod is not empty: it has the data of another cluster. Start a new one');
+  }
+
+  async #checkNoForeignAlarm(alarmId?: string): Promise<void> {
+    const problem = await foreignAlarm(this.options.etcd, alarmId);
+    if (problem !== undefined) throw new MigrationError(problem);
+  }
+}
+
+/** Whether the attempt with this alarm can never finish. Only an abort lets another attempt replace its record. */
+const canClear = ({ changeover }: ApplyResponse, alarmId: string): boolean =>
+  changeover !== undefined &&
+  (changeover.alarmId !== alarmId || changeover.phase === ChangeoverPhase.ABORTED);
+
+function standingOf({ changeover }: ApplyResponse): Standing {
+  if (changeover?.phase === ChangeoverPhase.HOLDING) return 'holding';
+  return changeover?.phase === ChangeoverPhase.CONFIRMED ? 'confirmed' : 'unchanged';
+}

@@ -1,0 +1,77 @@
+// The time between the opening of Synod and the operator's confirmation that etcd is stopped.
+
+import { setTimeout as sleep } from 'node:timers/promises';
+import { ChangeoverPhase, type Changeover } from '../state/changeover.js';
+import { hasAlarm, raiseAlarm } from './alarm.js';
+import { importStateOf, sendStep, type Clusters } from './copy.js';
+import { MigrationError, type Endpoints } from './endpoints.js';
+import { headerOf, respondingClusters } from './reads.js';
+
+const pollMs = 500;
+
+type OnNote = (text: string) => void;
+
+/** Repeats a check until it returns true or the signal aborts. A failure is noted once, and does not end the checks. */
+async function poll(check: () => Promise<boolean>, onNote: OnNote, signal: AbortSignal): Promise<void> {
+  let failure: string | undefined;
+  for (;;) {
+    try {
+      if (await check()) return;
+      failure = undefined;
+    } catch (error) {
+      if (!(error instanceof MigrationError)) throw error;
+      if (failure !== (error.code ?? error.message)) onNote(error.message);
+      failure = error.code ?? error.message;
+    }
+    await sleep(pollMs, undefined, { signal });
+  }
+}
+
+/** Raises the alarm again if someone has disarmed it. Describes the writes that etcd has accepted; undefined if there are none. */
+async function keepFence(
+  etcd: Endpoints,
+  changeover: Changeover,
+  onNote: OnNote,
+): Promise<string | undefined> {
+  const { sourceClusterId, alarmId, revision } = changeover;
+  // The address can lead to Synod by now.
+  if (String((await headerOf(etcd)).clusterId) !== sourceClusterId)
+    throw new MigrationError('--from no longer leads to the fenced cluster, so its alarm is not watched');
+  if (!(await hasAlarm(etcd, alarmId))) {
+    await raiseAlarm(etcd, alarmId);
+    onNote("warning: etcd's alarm was disarmed, and is now raised again");
+  }
+  const header = await headerOf(etcd);
+  return String(header.clusterId) === sourceClusterId && Number(header.revision) > revision
+    ? `etcd has accepted writes while its alarm was disarmed: Synod lacks its revisions ${revision + 1} to ${header.revision}`
+    : undefined;
+}
+
+/** Keeps etcd fenced until the hold has ended. Describes the writes that etcd has accepted nevertheless; undefined if there are none. */
+export async function watchUntilConfirmed(
+  { etcd, synod, onNote }: Clusters & { readonly onNote: OnNote },
+  changeover: Changeover,
+): Promise<string | undefined> {
+  onNote(
+    `Synod is open at revision ${changeover.revision}: direct the clients to it, stop etcd for good, and then run \`synod migrate --confirm\``,
+  );
+  let loss: string | undefined;
+  const watchEtcd = async (): Promise<boolean> => {
+    const found = await keepFence(etcd, changeover, onNote);
+    if (found !== undefined && found !== loss) onNote(`warning: ${found}`);
+    loss = found ?? loss;
+    return false;
+  };
+  const isConfirmed = async (): Promise<boolean> =>
+    (await importStateOf(synod)).changeover?.phase === ChangeoverPhase.CONFIRMED;
+  // A call to a stopped etcd takes until its timeout, so neither check waits for the other. The signal of `etcd` ends the first.
+  await Promise.race([poll(watchEtcd, onNote, etcd.signal), poll(isConfirmed, onNote, synod.signal)]);
+  return loss;
+}
+
+/** A member that does not respond may just be restarting, so only the operator can confirm. One that responds proves the operator wrong. */
+export async function confirmStopped(clusters: Clusters, { sourceClusterId }: Changeover): Promise<void> {
+  if ((await respondingClusters(clusters.etcd)).includes(sourceClusterId))
+    throw new MigrationError('etcd still responds; stop all of its members first');
+  await sendStep(clusters, 0, { kind: 'confirm' });
+}

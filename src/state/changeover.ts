@@ -1,0 +1,34 @@
+/**
+ * A migration with a fence stops the writes to etcd by an alarm, and only then opens this store. The log decides whether such an attempt
+ * finishes or is aborted, and the alarm is cleared only after an abort, so the two stores never both accept writes.
+ *
+ *     (none) or ABORTED --fence--> FENCING --finish--> HOLDING --confirm--> CONFIRMED
+ *                                  FENCING --abort--> ABORTED
+ *
+ * The alarm does not stop keep-alives. A client that still uses etcd therefore believes that it has its lease and its locks, so no
+ * imported lease may expire here until the operator confirms that etcd is stopped.
+ */
+
+import { ChangeoverPhase, type Changeover } from '../../gen/synod/admin/v1/admin.js';
+import type { Lease } from './mvcc/leases.js';
+
+export { ChangeoverPhase, type Changeover };
+
+interface WithChangeover {
+  readonly changeover?: Changeover | undefined;
+}
+
+/** Whether etcd may be fenced for an import that can still finish. */
+export const isFencing = ({ changeover }: WithChangeover): boolean =>
+  changeover?.phase === ChangeoverPhase.FENCING;
+
+export const holdsLeases = ({ changeover }: WithChangeover): boolean =>
+  changeover?.phase === ChangeoverPhase.HOLDING;
+
+/** Whether an import with a fence has opened the store. */
+export const hasChangedOver = (state: WithChangeover): boolean =>
+  holdsLeases(state) || state.changeover?.phase === ChangeoverPhase.CONFIRMED;
+
+/** A held lease neither expires nor gets a new renewal number, so its number distinguishes it from the leases that were granted here. */
+export const isHeld = (state: WithChangeover, { renewal }: Lease): boolean =>
+  holdsLeases(state) && renewal <= (state.changeover?.lastRenewal ?? 0);

@@ -1,0 +1,55 @@
+import { expect } from 'chai';
+import { mock } from 'node:test';
+import { KVService } from '../../gen/etcdserverpb/rpc.js';
+import { ImportServiceService } from '../../gen/synod/admin/v1/admin.js';
+import { importStepToWire } from '../../src/state/codec/administration-wire.js';
+import { KeyValueStateMachine } from '../../src/state/machine.js';
+import { latestVersion } from '../../src/state/versions.js';
+import { failure, put, range } from '../api/etcd/etcd-client.js';
+import { runCommand } from '../processes/command.js';
+import { startLocalCluster, type LocalCluster } from '../support/local-cluster.js';
+import { callAt } from '../support/users.js';
+
+// Synod stands in for etcd here. differential/fence.soak.test.ts has the real one.
+describe('the refusals of synod migrate', () => {
+  let source: LocalCluster;
+  let target: LocalCluster;
+  const addressOf = ({ endpoints }: LocalCluster) => endpoints[0]!;
+
+  async function migrate(...flags: string[]): Promise<string> {
+    const words = ['migrate', '--from', addressOf(source), '--endpoints', addressOf(target), ...flags];
+    const { exit, stderr } = await runCommand(words, { input: '\n' });
+    return `${exit} ${stderr}`;
+  }
+
+  beforeEach(async () => ([source, target] = await Promise.all([startLocalCluster(1), startLocalCluster(1)])));
+  afterEach(() => Promise.all([source.close(), target.close()]));
+
+  it('keep Synod closed if the source cannot be fenced', async () => {
+    expect(await migrate('--fence')).to.match(/^3 [^]*corrupt replica[^]*Synod stays closed/);
+    expect(await failure(callAt(addressOf(source))(KVService.put, put('a', '')))).to.equal('no error');
+    expect(await failure(callAt(addressOf(target))(KVService.put, put('a', '')))).to.include('closed to clients');
+  });
+
+  it('leave a cluster alone that is in use', async () => {
+    const call = callAt(addressOf(target));
+    await call(KVService.put, put('precious', ''));
+    expect(await migrate('--abort')).to.match(/^3 .*no migration to abort/);
+    expect(await migrate('--confirm')).to.match(/^3 .*nothing to confirm/);
+    expect(await migrate('--abort', '--dry-run')).to.match(/^64 /);
+    expect((await call(KVService.range, range('precious'))).count).to.equal(1n);
+  });
+
+  it('keep the new steps out of the log before state version 16', async () => {
+    const version = { ...latestVersion, hasChangeovers: false };
+    const held = mock.getter(KeyValueStateMachine.prototype, 'version', () => version).mock;
+    try {
+      expect(await migrate('--fence')).to.match(/^3 .*state version 16/);
+      const step = importStepToWire({ kind: 'import', run: 'run', number: 0, action: { kind: 'confirm' } });
+      const refusal = await failure(callAt(addressOf(target))(ImportServiceService.apply, { step }));
+      expect(refusal).to.include('until all replicas are upgraded');
+    } finally {
+      held.restore();
+    }
+  });
+});

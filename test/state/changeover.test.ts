@@ -1,0 +1,202 @@
+import { expect } from 'chai';
+import { mapCommand } from '../../src/replica/shards/local-group.js';
+import { initialAuth } from '../../src/state/auth/auth.js';
+import { ChangeoverPhase } from '../../src/state/changeover.js';
+import { encodeCommand } from '../../src/state/codec/command.js';
+import { encodeIssuer } from '../../src/state/codec/issuer.js';
+import { canBeginImport, importStepProblem, type ImportAction } from '../../src/state/import-steps.js';
+import { defaultSessionParameters } from '../../src/state/limits.js';
+import { KeyValueStateMachine } from '../../src/state/machine.js';
+import { DrivenState, putting, transaction } from './driven-state.js';
+import { groupNamed } from './shards/two-groups.js';
+
+const lock = { key: 'lock', value: 'holder', createRevision: 2, modRevision: 2, version: 1, lease: '7' };
+const begin = { kind: 'begin', compactRevision: 0 } as const;
+const finish = { kind: 'finish', auth: initialAuth } as const;
+const confirm = { kind: 'confirm' } as const;
+const fence = (alarmId: string) =>
+  ({ kind: 'fence', sourceClusterId: '18446744073709551615', alarmId }) as const;
+const abort = (alarmId?: string) => ({ kind: 'abort', alarmId }) as const;
+const copying: ImportAction[] = [
+  begin,
+  { kind: 'changes', changes: [lock], isComplete: true },
+  { kind: 'leases', leases: [{ id: '7', ttlSeconds: 5 }] },
+];
+
+describe('a changeover in the replicated state', () => {
+  let driven: DrivenState;
+
+  /** Applies a step, and continues from a snapshot. Returns the problem. */
+  function step(action: ImportAction, run = 'first', number = driven.state.administration.importStep + 1) {
+    const result = driven.apply({ kind: 'import', run, number, action });
+    const digest = driven.state.digest();
+    driven.reload();
+    expect(driven.state.digest()).to.deep.equal(digest);
+    return 'problem' in result ? result.problem : undefined;
+  }
+  function steps(actions: readonly ImportAction[], run = 'first') {
+    for (const action of actions) expect(step(action, run), action.kind).to.equal(undefined);
+  }
+  const phase = () => driven.state.administration.changeover?.phase;
+  const isOpen = () => !driven.state.administration.isImporting;
+  const renewalOf = (id: string) => driven.state.versions!.leases.get(id)!.renewal;
+  function expires(id: string, renewal = renewalOf(id)): boolean {
+    driven.apply({ kind: 'expire-lease', id, renewal });
+    return driven.state.versions!.leases.get(id) === undefined;
+  }
+
+  beforeEach(() => (driven = new DrivenState()));
+
+  it('is decided by the first of finish and abort, in every order of late and repeated steps', () => {
+    const late = {
+      finish: () => step(finish, 'first', 5),
+      'finish with the next number': () => step(finish),
+      fence: () => step(fence('11'), 'first', 4),
+      'abort of this attempt': () => step(abort('11'), 'first', 0),
+      'abort of any': () => step(abort(), 'second', 0),
+      'abort of another': () => step(abort('12'), 'second', 0),
+    };
+    const names = Object.keys(late) as (keyof typeof late)[];
+    for (const order of names.flatMap((one) =>
+      names.flatMap((two) => names.map((three) => [one, two, three])),
+    )) {
+      driven = new DrivenState();
+      steps([...copying, fence('11')]);
+      let expected = ChangeoverPhase.FENCING;
+      for (const name of order) {
+        late[name]();
+        if (expected === ChangeoverPhase.FENCING && name.startsWith('finish'))
+          expected = ChangeoverPhase.HOLDING;
+        if (expected === ChangeoverPhase.FENCING && /this|any/.test(name)) expected = ChangeoverPhase.ABORTED;
+        expect([phase(), isOpen(), driven.state.store.size], order.join()).to.deep.equal([
+          expected,
+          expected === ChangeoverPhase.HOLDING,
+          Number(expected !== ChangeoverPhase.ABORTED),
+        ]);
+      }
+    }
+  });
+
+  it('lets no import begin while etcd may be fenced, and remembers an aborted alarm until the next one', () => {
+    steps([...copying, fence('11')]);
+    expect(canBeginImport(driven.state.administration, driven.state.versions!)).to.equal(false);
+    expect(step(begin, 'second')).to.equal('another import has fenced its source');
+    expect(step(fence('12'))).to.equal('the import already has a fence');
+    steps([abort('11')], 'second');
+    expect(step(finish)).to.equal('the import was aborted');
+    steps(copying, 'second');
+    expect(driven.state.administration.changeover).to.include({
+      phase: ChangeoverPhase.ABORTED,
+      alarmId: '11',
+    });
+    steps([abort('11'), fence('12'), abort('11'), finish], 'second');
+    expect(driven.state.administration.changeover).to.include({
+      phase: ChangeoverPhase.HOLDING,
+      sourceClusterId: '18446744073709551615',
+      alarmId: '12',
+      revision: 2,
+    });
+  });
+
+  it('forgets an aborted alarm, and holds nothing, when an import without a fence opens the store', () => {
+    steps([...copying, fence('11'), abort()]);
+    steps([...copying, finish], 'second');
+    expect(phase()).to.equal(undefined);
+    expect(step(confirm)).to.equal('no import with a fence has finished');
+    expect(expires('7')).to.equal(true);
+  });
+
+  it('aborts an import before its fence or its first step, and leaves a used store alone', () => {
+    steps([abort()], 'second');
+    expect(step(begin, 'first', 1)).to.equal('the import was aborted');
+    expect(isOpen()).to.equal(true);
+    steps([...copying, abort()]);
+    expect(step(fence('11'))).to.equal('the import was aborted');
+    expect([isOpen(), driven.state.store.size, driven.state.versions!.leases.size]).to.deep.equal([
+      false,
+      0,
+      0,
+    ]);
+
+    driven = new DrivenState();
+    driven.run(transaction(putting('precious')));
+    const digest = driven.state.digest();
+    steps([abort()]);
+    expect(driven.state.digest()).to.deep.equal(digest);
+  });
+
+  it('holds an imported lease, also after its renewal, until the confirmation renews it once', () => {
+    steps([...copying, fence('11')]);
+    expect(step(confirm)).to.equal('no import with a fence has finished');
+    steps([finish]);
+    expect(expires('7')).to.equal(false);
+    const issuer = encodeIssuer({ fence: driven.state.administration.fence, user: '' });
+    const renewal = Buffer.concat([issuer, encodeCommand({ kind: 'renew-leases', ids: ['7'] })]);
+    expect(driven.apply(renewal)).to.deep.include({ ids: ['7'] });
+    expect(expires('7')).to.equal(false);
+    for (const id of ['8', '9']) driven.run({ kind: 'grant-lease', id, ttlSeconds: 5 });
+    expect(expires('8')).to.equal(true);
+
+    const [held, own] = [renewalOf('7'), renewalOf('9')];
+    steps([confirm], 'second');
+    expect(renewalOf('9')).to.equal(own);
+    expect(expires('7', held)).to.equal(false);
+    const released = renewalOf('7');
+    steps([confirm, abort()], 'third');
+    expect(phase()).to.equal(ChangeoverPhase.CONFIRMED);
+    expect(expires('7', released)).to.equal(true);
+    expect(driven.state.store.size).to.equal(0);
+  });
+
+  it('lets a client revoke a held lease, and does not hold a new one with its id', () => {
+    steps([...copying, fence('11'), finish]);
+    driven.run({ kind: 'revoke-lease', id: '7' });
+    expect(driven.state.store.size).to.equal(0);
+    driven.run({ kind: 'grant-lease', id: '7', ttlSeconds: 5 });
+    expect(expires('7')).to.equal(true);
+  });
+
+  it('can be aborted and confirmed above the quota', () => {
+    const limit = () =>
+      driven.apply({ kind: 'set-limits', quotaBytes: 1, historyBytes: 1000, isDefault: false });
+    steps([...copying, fence('11')]);
+    limit();
+    expect(step(finish)).to.include('quota');
+    steps([abort('11')]);
+    expect(phase()).to.equal(ChangeoverPhase.ABORTED);
+
+    driven = new DrivenState();
+    steps([...copying, fence('11'), finish]);
+    limit();
+    steps([confirm]);
+  });
+
+  it('adds no group during the hold, because groups renew leases', () => {
+    const command = mapCommand({ $case: 'join', value: { groups: [groupNamed('two')] } }, groupNamed('one'));
+    const join = () => JSON.stringify(driven.apply({ kind: 'shard', command }));
+    steps([...copying, fence('11'), finish]);
+    expect(join()).to.include('migrate --confirm');
+    steps([confirm]);
+    join();
+    expect(driven.state.administration.sharding).not.to.equal(undefined);
+  });
+
+  it('is not part of a restored cluster', () => {
+    steps([...copying, fence('11'), finish]);
+    driven.state.beginCluster();
+    expect(phase()).to.equal(undefined);
+    expect(expires('7')).to.equal(true);
+  });
+
+  it('waits for state version 16, and needs an id for its alarm', () => {
+    driven.state = new KeyValueStateMachine({
+      sessionParameters: defaultSessionParameters,
+      initialStateVersion: 15,
+    });
+    steps(copying);
+    for (const action of [fence('11'), abort(), confirm]) expect(step(action)).to.equal('not available');
+    expect(importStepProblem({ kind: 'import', run: 'run', number: 1, action: fence('0') })).to.include(
+      'id 0',
+    );
+  });
+});
