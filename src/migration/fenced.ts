@@ -107,7 +107,10 @@ export class FencedMigration {
     return changeover.revision;
   }
 
-  async #move(found: ApplyResponse, checkNewAttempt: () => void): Promise<{ result: Migrated; changeover: Changeover | undefined }> {
+  async #move(
+    found: ApplyResponse,
+    checkNewAttempt: () => void,
+  ): Promise<{ result: Migrated; changeover: Changeover | undefined }> {
     const { etcd, hasCredentials } = this.options;
     if (!found.canFence) throw new MigrationError(cannotFence);
     const { state, wasFenced } = await this.#endEarlierAttempt(found);

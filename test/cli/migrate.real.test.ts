@@ -22,13 +22,17 @@ describe('the refusals of synod migrate', () => {
     return `${exit} ${stderr}`;
   }
 
-  beforeEach(async () => ([source, target] = await Promise.all([startLocalCluster(1), startLocalCluster(1)])));
+  beforeEach(
+    async () => ([source, target] = await Promise.all([startLocalCluster(1), startLocalCluster(1)])),
+  );
   afterEach(() => Promise.all([source.close(), target.close()]));
 
   it('keep Synod closed if the source cannot be fenced', async () => {
     expect(await migrate('--fence')).to.match(/^3 [^]*corrupt replica[^]*Synod stays closed/);
     expect(await failure(callAt(addressOf(source))(KVService.put, put('a', '')))).to.equal('no error');
-    expect(await failure(callAt(addressOf(target))(KVService.put, put('a', '')))).to.include('closed to clients');
+    expect(await failure(callAt(addressOf(target))(KVService.put, put('a', '')))).to.include(
+      'closed to clients',
+    );
   });
 
   it('leave a cluster alone that is in use', async () => {

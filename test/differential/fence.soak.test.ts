@@ -22,7 +22,15 @@ import { etcdMembers, programOf, type EtcdMembers } from '../support/etcd-member
 import { runningProcesses, stopProcesses } from '../support/process.js';
 import { hangLimitMs } from '../support/run-settings.js';
 import { until } from '../support/until.js';
-import { callAt, enableAuth, loggedIn, newUser, passwordOf, tokenOf, type CallMethod } from '../support/users.js';
+import {
+  callAt,
+  enableAuth,
+  loggedIn,
+  newUser,
+  passwordOf,
+  tokenOf,
+  type CallMethod,
+} from '../support/users.js';
 
 const ttlSeconds = 4;
 const around = (...steps: string[]) => steps.flatMap((step) => [`before ${step}`, `after ${step}`]);

@@ -79,7 +79,10 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
       before: `synod serve --id 1 --peers 1=127.0.0.1:2479 & old=$!; serving 2379 && etcdctl put app/a b`,
       ready: listening,
     },
-    { command: /migrate --(fence|abort|confirm)/, notRun: 'test/differential/fence.soak runs it beside etcd' },
+    {
+      command: /migrate --(fence|abort|confirm)/,
+      notRun: 'test/differential/fence.soak runs it beside etcd',
+    },
     { command: /migrate .*3379$/, append: '<<< ""', prints: /^keys +1$/m },
     { command: 'save etcd.db', after: 'kill $(pid_at 2379); wait $old; true' },
     {
