@@ -20,7 +20,7 @@ describe('replicas with their whole state in a heap of 96 MiB', () => {
   after(() => cluster.close());
 
   it('send a long event to more JSON watchers than their memory for unread responses holds', async () => {
-    const client = httpClient(cluster.addresses[0]!, 'HTTP/1.1');
+    const client = httpClient(cluster.addresses[0]!, 'HTTP/2');
     const request = { create_request: { key: base64('watched') } };
     const streams = await Promise.all(Array.from({ length: 20 }, () => client.stream('/v3/watch', request)));
     await Promise.all(streams.map((stream) => stream.next()));
