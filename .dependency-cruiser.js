@@ -107,7 +107,8 @@ const codecs = [
   '/[a-z]+-wire\\.ts$',
   '^src/state/(codec/|parts/|writes/entry)',
   '^src/api/',
-  // The state of shards is kept in its messages.
+  // The state of shards and the record of a changeover are kept in their messages.
+  '^src/state/changeover\\.ts$',
   '^src/(state|replica|sim)/shards/',
   '^src/sim/(auth|archive|quotas)/',
   '^src/sim/clusters/[a-z]+-connection\\.ts$',
@@ -121,6 +122,7 @@ const testPrograms = [
   '^bench/[^/]+\\.ts$',
   '^test/interop/node/client\\.js$',
   '^test/deploy/expiring-certificate\\.ts$',
+  '^test/differential/stop-at-steps\\.ts$',
   '^test/(setup|no-sockets|progress-reporter|scenarios/run|compatibility/(write-fixtures|surface-write))\\.ts$',
   '^test/mutants/(run|subject|substitution-hook)\\.ts$',
   '^test/(fuzz/run|stress/(run|memory-log)|grpc-server/fuzz|nodejs/directory-holder|cli/sim/scripted-worker|processes/(many-calls|collect-garbage)|scenarios/durability/(replica-main|slow-sync))\\.ts$',
