@@ -137,7 +137,8 @@ describe('a changeover in the replicated state', () => {
     for (const id of ['8', '9']) driven.run({ kind: 'grant-lease', id, ttlSeconds: 5 });
     expect(expires('8')).to.equal(true);
 
-    const [held, own] = [renewalOf('7'), renewalOf('9')];
+    const held = renewalOf('7');
+    const own = renewalOf('9');
     steps([confirm], 'second');
     expect(renewalOf('9')).to.equal(own);
     expect(expires('7', held)).to.equal(false);
