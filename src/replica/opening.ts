@@ -36,5 +36,5 @@ export const registryOf = (options: ReplicaSettings, state: KeyValueStateMachine
   });
 };
 
-export const memoryPlanOf = ({ proposedLimits }: ReplicaSettings): MemoryPlan =>
-  new MemoryPlan(proposedLimits?.heapBytes ?? Infinity);
+export const memoryPlanOf = ({ proposedLimits, memoryBytes }: ReplicaSettings): MemoryPlan =>
+  new MemoryPlan(proposedLimits?.heapBytes ?? Infinity, memoryBytes);

@@ -75,6 +75,8 @@ export interface ReplicaSettings {
   /** Discard the state on disk and fetch it from a peer. Votes are kept. */
   readonly rebuild: boolean;
   readonly logLimits: LogLimits;
+  /** Of the machine or container. Default: no limit. */
+  readonly memoryBytes?: number | undefined;
   /** A larger state moves to a state file. Default 32 MiB. */
   readonly stateMemoryBytes?: number | undefined;
   /** Replicas compare state digests at this interval (R13); default 1,024. All replicas need the same value. */

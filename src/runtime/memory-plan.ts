@@ -1,16 +1,18 @@
 /**
  * The sizes of all pools, queues and caches of a replica. Each has its own instance, so that a full one blocks no other, and neither
- * applying nor peers with their own address wait for memory that clients hold. They can all be full at once, so their sum must fit into the memory that
- * docs/sizing.md asks for. From a heap of 256 MiB on, `everyReplica` takes at most twice the heap, and `someReplicas` once more.
+ * applying nor peers with their own address wait for memory that clients hold. They can all be full at once, so they shrink until their
+ * peak fits into the machine or container, as far as their least sizes allow. docs/sizing.md states the results.
  *
  * These sizes are local, and never decide the result of a command (R14, R25). Each pool admits a single request of any valid size.
  *
- * The sum leaves out garbage, a store that must stay in the heap, the excess of a single request or revision over its pool, and what each
+ * The peak leaves out a store that must stay in the heap, the excess of a single request or revision over its pool, and what each
  * connection may hold regardless of the others (docs/limits.md). The queues of proposals hold only what the request queue has admitted.
  */
 
 const mebibyte = 2 ** 20;
 const referenceHeapBytes = 256 * mebibyte;
+/** Garbage, and the gaps between the blocks of V8 and of malloc, add this share to what is in use. `make stress` has measured a third. */
+const wasteShare = 0.4;
 
 /** All sizes are in MiB. */
 interface Row {
@@ -21,6 +23,8 @@ interface Row {
   readonly most: number;
   /** How often the size counts in the sum. Default: once. */
   readonly times?: number;
+  /** The size also limits a single request or the store, so a small container does not lower it. */
+  readonly followsHeap?: true;
 }
 
 const fixed = (size: number): Row => ({ size, most: size });
@@ -29,10 +33,10 @@ const everyReplica = {
   /** Code, and the objects of an idle replica. */
   program: fixed(48),
 
-  /** The default of `--state-memory-bytes`. Waiting changes and their commit take up to three times as much. */
-  state: { size: 16, least: 0, most: 32, times: 3 },
+  /** The default of `--state-memory-bytes`. Waiting changes and their commit take up to three times as much, and LMDB's pages five. */
+  state: { size: 16, least: 0, most: 32, times: 3 + 5 },
   /** The deleted keys of one command, which are among those changes. */
-  tombstones: { size: 16, least: 0, most: Infinity, times: 0 },
+  tombstones: { size: 16, least: 0, most: Infinity, times: 0, followsHeap: true },
   /** The Bloom filter of the state file. */
   keyFilter: fixed(8),
   /** The default of `--log-limit-bytes`. A slow peer or a snapshot transfer lets the log grow to four times as much. */
@@ -65,13 +69,13 @@ const everyReplica = {
   longRequests: { size: 256 / 9, least: 19, most: Infinity },
 
   /** The keys that sorted lists, transactions and deletions hold. This is also the limit of one such request. */
-  largeRequests: { size: 64, least: 0, most: Infinity },
+  largeRequests: { size: 64, least: 0, most: Infinity, followsHeap: true },
   /** The same for requests of up to 256 KiB, so that they do not wait for long lists. */
   pages: { size: 16, most: Infinity },
   /** The cache of the number of keys that remain after a page. */
   pageCounts: { size: 4, most: 16 },
   /** Compacted changes that watches still need, of a store in the heap. Such a store needs no memory for `largeRequests`. */
-  watchedChanges: { size: 64, least: 32, most: 256, times: 0 },
+  watchedChanges: { size: 64, least: 32, most: 256, times: 0, followsHeap: true },
   /** Backups that are being sent, in each of the two formats. One counts as 16 MiB. */
   backups: { size: 16, most: 64, times: 2 },
 } satisfies Record<string, Row>;
@@ -81,7 +85,7 @@ const someReplicas = {
   /** The replicated limits of recorded responses, and of users and roles. The state version sets them, and they are only counted here. */
   records: fixed(32 + 16 + 4),
   /** Leases, of which a replica grants as many as it can list within `largeRequests`. */
-  leases: { size: 32, least: 0, most: Infinity },
+  leases: { size: 32, least: 0, most: Infinity, followsHeap: true },
   /** With authentication, the cache of the permission checks of large leases. */
   leaseChecks: fixed(16),
   /** With an archive, the frames that wait for its disk. */
@@ -94,7 +98,7 @@ const someReplicas = {
   /** Ranges over several groups, of up to 1 MiB. */
   shortSpreadLists: { size: 8, most: 16 },
   /** Longer ones. This is also the limit of one such range. */
-  longSpreadLists: { size: 64, least: 0, most: Infinity },
+  longSpreadLists: { size: 64, least: 0, most: Infinity, followsHeap: true },
   /** Events of other groups that watches cannot deliver yet. */
   spreadEvents: { size: 8, most: 32 },
   /** Responses that other groups have not begun to fetch. */
@@ -110,24 +114,39 @@ function bytesOf({ size, least = size, most }: Row, heapBytes: number): number {
 }
 
 export class MemoryPlan {
-  constructor(private readonly heapBytes: number) {}
+  /** The heap for which the pools are sized. */
+  #scaleBytes: number;
 
-  bytesFor(name: keyof typeof table): number {
-    return bytesOf(table[name], this.heapBytes);
+  /** @param memoryBytes of the machine or container */
+  constructor(
+    private readonly heapBytes: number,
+    memoryBytes = Infinity,
+  ) {
+    this.#scaleBytes = heapBytes;
+    while (this.#scaleBytes > referenceHeapBytes && this.usualPeakBytes > memoryBytes)
+      this.#scaleBytes = Math.max(referenceHeapBytes, 0.95 * this.#scaleBytes);
   }
 
-  /** What a replica of one group holds when all of its pools are full. */
-  get usualTotalBytes(): number {
-    return this.#sum(Object.values(everyReplica));
+  bytesFor(name: keyof typeof table): number {
+    return this.#bytesOf(table[name]);
+  }
+
+  /** The anonymous memory of a replica of one group when all of its pools are full. */
+  get usualPeakBytes(): number {
+    return this.#peakOf(Object.values(everyReplica));
   }
 
   /** The same if it uses every feature. */
-  get totalBytes(): number {
-    return this.#sum(Object.values(table));
+  get peakBytes(): number {
+    return this.#peakOf(Object.values(table));
   }
 
-  #sum(rows: readonly Row[]): number {
-    return rows.reduce((sum, row) => sum + (row.times ?? 1) * bytesOf(row, this.heapBytes), 0);
+  #bytesOf(row: Row): number {
+    return bytesOf(row, row.followsHeap ? this.heapBytes : this.#scaleBytes);
+  }
+
+  #peakOf(rows: readonly Row[]): number {
+    return (1 + wasteShare) * rows.reduce((sum, row) => sum + (row.times ?? 1) * this.#bytesOf(row), 0);
   }
 }
 

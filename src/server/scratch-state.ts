@@ -4,14 +4,15 @@ import { join } from 'node:path';
 import { realClock } from '../nodejs/clock.js';
 import { directoryMode } from '../nodejs/directory.js';
 import { nodeDisk } from '../nodejs/disk.js';
-import { usableHeapBytes } from '../nodejs/memory.js';
+import { memoryLimitBytes, usableHeapBytes } from '../nodejs/memory.js';
 import type { StateFileOptions } from '../replica/state-file/incoming.js';
 import { StateKeeper } from '../replica/state-file/keeper.js';
 import { MemoryPlan } from '../runtime/memory-plan.js';
 import type { KeyValueStateMachine } from '../state/machine.js';
 import { StateFiles } from '../storage/state-files.js';
 
-export const fittingStateMemoryBytes = (): number => new MemoryPlan(usableHeapBytes()).bytesFor('state');
+export const fittingStateMemoryBytes = (): number =>
+  new MemoryPlan(usableHeapBytes(), memoryLimitBytes()).bytesFor('state');
 
 /** Commits a state that has a scratch file, and moves the file to a directory. The state cannot be read afterwards. */
 export async function keepScratchFile(

@@ -190,6 +190,7 @@ const settingsOf = (
     keepsHistory,
     requests,
   },
+  memoryBytes: memoryLimitBytes(),
   roundTimeoutMs,
   clock: realClock,
   random: realRandom,

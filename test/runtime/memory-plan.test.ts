@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { readFileSync } from 'node:fs';
 import { waitingReplyBytes, queueLimitBytes } from '../../src/grpc-server/send-queue.js';
 import { callBytes } from '../../src/grpc-server/stream.js';
 import { maxOverrun } from '../../src/replica/snapshots/compactor.js';
@@ -10,24 +11,28 @@ import { recordedRepliesLimitBytes } from '../../src/state/limits.js';
 const mebibyte = 2 ** 20;
 
 describe('the memory plan', () => {
-  it('fits into the memory that the sizing page asks for, with every heap from 256 MiB on', () => {
-    for (let heapBytes = 256 * mebibyte; heapBytes <= 2 ** 36; heapBytes += 8 * mebibyte) {
-      const { usualTotalBytes, totalBytes } = new MemoryPlan(heapBytes);
-      expect(usualTotalBytes).to.be.within(heapBytes / 4, 2 * heapBytes);
-      expect(totalBytes).to.be.within(usualTotalBytes, 3 * heapBytes);
+  it('fits into every container from 1 GiB on with the default heap, and keeps the limit of a request', () => {
+    for (let memoryBytes = 1024 * mebibyte; memoryBytes <= 2 ** 36; memoryBytes += 64 * mebibyte) {
+      const plan = new MemoryPlan(memoryBytes / 2, memoryBytes);
+      expect(plan.usualPeakBytes).to.be.at.most(memoryBytes);
+      expect(plan.bytesFor('largeRequests')).to.equal(memoryBytes / 8);
+      expect(plan.bytesFor('incompleteRequests')).to.be.at.least(2 * receiveLimitBytes);
     }
   });
 
-  it('has the sums that the sizing page states', () => {
-    const sums = [256, 512, 4096].map((heap) => {
-      const { usualTotalBytes, totalBytes } = new MemoryPlan(heap * mebibyte);
-      return [usualTotalBytes, totalBytes].map((bytes) => Math.round(bytes / mebibyte));
-    });
-    expect(sums).to.deep.equal([
-      [510, 766],
-      [877, 1305],
-      [3399, 5317],
-    ]);
+  it('has the peaks that the sizing page states', () => {
+    const page = readFileSync('docs/sizing.md', 'utf8');
+    const shown = (bytes: number) => `${Math.round(bytes / mebibyte).toLocaleString('en')} MiB`;
+    for (const [heap, memory] of [
+      [256, 512],
+      [512, 1024],
+      [512, 2048],
+      [4096, 8192],
+    ] as const) {
+      const { usualPeakBytes, peakBytes } = new MemoryPlan(heap * mebibyte, memory * mebibyte);
+      const row = [heap * mebibyte, memory * mebibyte, usualPeakBytes, peakBytes].map(shown).join(' | ');
+      expect(page.includes(`| ${row} |`), row).to.equal(true);
+    }
   });
 
   it('counts the limits that it does not set', () => {

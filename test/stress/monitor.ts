@@ -11,9 +11,8 @@ import { mebibyte } from './draws.js';
 import type { SynodProcess } from './process.js';
 import { machineSpeed, waitLimitMs, type Verdict } from './verdict.js';
 
-const memoryLimitBytes = 512 * mebibyte;
 /** Protects the machine, since a seed goes on beyond the limit. */
-const fatalMemoryBytes = 4 * memoryLimitBytes;
+const fatalMemoryBytes = 2048 * mebibyte;
 const freezeLimitCpuMs = 10_000;
 /** Writes wait during a replay, a transfer and a large deletion. */
 const progressLimitCpuMs = 90_000;
@@ -47,6 +46,7 @@ export async function monitor(
   connection: Connection,
   verdict: Verdict,
 ): Promise<void> {
+  const { memoryLimitBytes } = verdict;
   const response = new Probe();
   const write = new Probe();
   verdict.supervise(

@@ -1,9 +1,10 @@
 /** Derives from a seed what it runs: one shape of data, one change of it, and a few other features. */
 import { createHash } from 'node:crypto';
+import { MemoryPlan } from '../../src/runtime/memory-plan.js';
 import { seededRandom, type Random } from '../../src/runtime/random.js';
 import { heads, shuffled } from '../scenarios/random-choices.js';
 import { Data, shapes } from './data.js';
-import { mebibyte, pick } from './draws.js';
+import { heapBytes, mebibyte, pick } from './draws.js';
 import { changes } from './features/changes.js';
 import { limits } from './features/limits.js';
 import { methods } from './features/methods.js';
@@ -84,4 +85,11 @@ export function planOf(seed: number, { groups, isShort, features }: Choices): Pl
     backupFormat: pick(randomFor(seed, 'backup'), ['synod', 'etcd']),
     durationMs: isShort ? 6000 : 25_000,
   };
+}
+
+/** What docs/sizing.md asks for: twice the heap, and the peak of the memory plan if all pools are full at once. */
+export function memoryLimitOf({ names, data }: Plan): number {
+  if (!names.includes('pools')) return 2 * heapBytes;
+  const { usualPeakBytes, peakBytes } = new MemoryPlan(heapBytes);
+  return mebibyte * Math.round((data.units.length > 1 ? peakBytes : usualPeakBytes) / mebibyte);
 }

@@ -4,7 +4,7 @@ import { randomInt } from 'node:crypto';
 import { appendFileSync, existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { mebibyte } from './draws.js';
-import { featureNames, planOf } from './plan.js';
+import { featureNames, memoryLimitOf, planOf } from './plan.js';
 import { runSeed } from './seed.js';
 import { Verdict } from './verdict.js';
 
@@ -99,7 +99,7 @@ async function runAndReport(seed: number): Promise<void> {
     if (verdict.signal.aborted) return;
     appendFileSync(join(logsPath, 'steps.log'), `${new Date().toISOString()} ${text}\n`);
     if (options.verbose) console.log(`  ${elapsed()}: ${text}`);
-  });
+  }, memoryLimitOf(plan));
   verdicts.push(verdict);
   console.log(`seed ${seed}: ${plan.engine}; ${plan.names.join(', ')}`);
   await runSeed(plan, options.build ?? '.', logsPath, verdict);

@@ -32,7 +32,10 @@ export class Verdict {
   readonly #stop = new AbortController();
   readonly signal: AbortSignal = this.#stop.signal;
 
-  constructor(readonly note: (text: string) => void) {
+  constructor(
+    readonly note: (text: string) => void,
+    readonly memoryLimitBytes: number,
+  ) {
     setMaxListeners(0, this.signal);
   }
 

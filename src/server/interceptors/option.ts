@@ -1,7 +1,7 @@
 import type { ServerInterceptor } from '@grpc/grpc-js';
 import type { InjectFault, MethodHandler } from '../../grpc-server/call.js';
 import type { ServerPools } from '../../grpc-server/server.js';
-import { usableHeapBytes } from '../../nodejs/memory.js';
+import { memoryLimitBytes, usableHeapBytes } from '../../nodejs/memory.js';
 import { Server } from '../../rpc/server.js';
 import { MemoryPlan } from '../../runtime/memory-plan.js';
 import type { Given } from '../members.js';
@@ -26,7 +26,7 @@ export const hasInterceptors = ({ serverInterceptors = [] }: Given<IncomingCallO
 type Callers = 'clients' | 'peers';
 
 function poolsFor(callers: Callers): ServerPools {
-  const plan = new MemoryPlan(usableHeapBytes());
+  const plan = new MemoryPlan(usableHeapBytes(), memoryLimitBytes());
   const isForPeers = callers === 'peers';
   return {
     maxTotalCallBytes: plan.bytesFor(isForPeers ? 'peerServer' : 'openCalls'),
