@@ -165,6 +165,19 @@ tests:
         eval_time: 20m
         exp_samples:
           - { labels: '{alertname="SynodLeasesHeld"}', value: 1 }
+  - name: a trial that has found a difference, and stopped
+    interval: 1m
+    input_series:
+      - series: 'synod_trial_contact_timestamp_seconds{job="synod"}'
+        values: '0x20'
+      - series: 'synod_trial_mismatches_total{job="synod"}'
+        values: '1x20'
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="SynodTrialStalled"}', value: 1 }
+          - { labels: '{alertname="SynodTrialMismatch"}', value: 1 }
   - name: backups that stop
     interval: 1m
     input_series:

@@ -175,6 +175,19 @@ groups:
         annotations:
           summary: 'The leases that {{ $labels.job }} has imported from etcd cannot expire, so a client that fails keeps its locks.'
           description: Stop etcd so that it cannot restart, and then run synod migrate --confirm.
+      - alert: SynodTrialStalled
+        expr: time() - max by (job) (synod_trial_contact_timestamp_seconds) > 60
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The copy in {{ $labels.job }} no longer follows etcd.'
+          description: Check that synod migrate --follow runs, and read its output.
+      - alert: SynodTrialMismatch
+        expr: max by (job) (synod_trial_mismatches_total) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: 'The copy in {{ $labels.job }} has differed from etcd.'
+          description: Unless etcd was restored, do not move. The output of synod migrate --follow names the key.
       - alert: SynodCertificateExpiring
         expr: synod_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         for: 10m

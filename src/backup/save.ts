@@ -12,6 +12,7 @@ import { CallError } from '../rpc/call-error.js';
 import { openQuietChannel, streamCall } from '../rpc/channel.js';
 import { openClientChannel, type ClientCredentials } from '../rpc/client-channel.js';
 import type { Timer } from '../runtime/clock.js';
+import { isProvenCopy } from '../state/import-steps.js';
 import { defaultSessionParameters } from '../state/limits.js';
 import { KeyValueStateMachine } from '../state/machine.js';
 import { emptyStore } from '../state/mvcc/store.js';
@@ -123,6 +124,8 @@ async function saveFrom(
         timer.cancel();
         const { digest } = await builder.finish();
         await builder.install();
+        if (state.administration.source !== undefined && !isProvenCopy(state.administration))
+          throw brokenTransfer('the copy of etcd is incomplete, or has not been compared yet');
         if (writer === undefined) bytes = await saveForEtcd(state, options);
         else await writer.commit();
         keys ??= state.store.size;

@@ -10,7 +10,7 @@ import { exitCodes, type ExitCode } from './errors.js';
 import { etcdDefinition, etcdutlDefinition, withGoSyntax } from './etcd/definition.js';
 import { keyDefinitions, leaseDefinition, lockDefinitions, rangeDefinitions } from './keys/definition.js';
 import { memberDefinition } from './member/definition.js';
-import { migrateDefinition } from './migrate/definition.js';
+import { migrateBackDefinition, migrateDefinition } from './migrate/definition.js';
 import { newProgram, runProgram, type Definition, type SetExitCode } from './parser.js';
 import { quotaDefinition } from './quota/definition.js';
 import { serveDefinition, viewdDefinition } from './serve/definition.js';
@@ -67,7 +67,12 @@ export function synodProgram(terminal: Terminal, setExitCode: SetExitCode): Comm
     ]),
     ...clientDefinitions(),
     ...task('Back up and restore:', [snapshotDefinition(), backupDefinition()]),
-    ...task('Replace etcd:', [etcdDefinition(), etcdutlDefinition(), migrateDefinition()]),
+    ...task('Replace etcd:', [
+      etcdDefinition(),
+      etcdutlDefinition(),
+      migrateDefinition(),
+      migrateBackDefinition(),
+    ]),
     ...task('Test for correctness:', [checkDefinition(), simDefinition()]),
     shellDefinition(clientDefinitions),
     completionDefinition(),

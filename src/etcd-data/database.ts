@@ -1,5 +1,6 @@
 import { BinaryReader } from '@bufbuild/protobuf/wire';
 import { Role, User } from '../../gen/authpb/auth.js';
+import { AlarmMember } from '../../gen/etcdserverpb/rpc.js';
 import { KeyValue } from '../../gen/mvccpb/kv.js';
 import { bufferOf, toBinaryString } from '../runtime/bytes.js';
 import type { Auth, Permission, StoredUser } from '../state/auth/auth.js';
@@ -124,6 +125,15 @@ export class EtcdDatabase {
       leases.push({ id: String(key.readBigInt64BE()), ttlSeconds });
     }
     return leases;
+  }
+
+  /** The member ids of its alarms. */
+  async alarmIds(): Promise<string[]> {
+    const ids: string[] = [];
+    if (!this.bolt.bucketNames.includes('alarm')) return ids;
+    for await (const { key } of this.bolt.entries('alarm'))
+      ids.push(String(AlarmMember.decode(key).memberID));
+    return ids;
   }
 
   async auth(): Promise<Auth> {

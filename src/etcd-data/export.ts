@@ -7,10 +7,11 @@ import { createHash } from 'node:crypto';
 import { BinaryWriter, WireType } from '@bufbuild/protobuf/wire';
 import sortedBTree from 'sorted-btree';
 import { Role, User } from '../../gen/authpb/auth.js';
+import { AlarmMember, AlarmType } from '../../gen/etcdserverpb/rpc.js';
 import { fromBinaryString } from '../runtime/bytes.js';
 import type { Clock } from '../runtime/clock.js';
 import { TimeSlices } from '../runtime/time-slices.js';
-import { initialAdministration } from '../state/administration.js';
+import { initialAdministration, type Administration } from '../state/administration.js';
 import { byName, type Auth } from '../state/auth/auth.js';
 import type { Lease } from '../state/mvcc/leases.js';
 import { emptyStore, type StoreView } from '../state/mvcc/store.js';
@@ -66,6 +67,13 @@ export const authBuckets = ({ isEnabled, revision, users, roles }: Auth): Record
     ),
   ),
 });
+
+/** A cluster that etcd restores from a frozen store rejects writes until the handover (R30). */
+function alarmEntries({ freeze }: Administration): Entry[] {
+  if (freeze === undefined) return [];
+  const key = AlarmMember.encode({ memberID: BigInt(freeze.alarmId), alarm: AlarmType.CORRUPT }).finish();
+  return [{ key: Buffer.from(key), value: new Uint8Array() }];
+}
 
 /** A snapshot in Synod's format without what the other buckets hold, and without sessions, which no restore keeps. */
 function* ownEntries(state: StateView, { limits }: StoreView): Generator<Entry> {
@@ -123,7 +131,10 @@ export async function* boltFile(
   const { compactRevision } = store;
   const small = {
     ...authBuckets(state.administration.auth),
-    ...{ alarm: [], cluster: [], members: [], members_removed: [] },
+    alarm: alarmEntries(state.administration),
+    cluster: [],
+    members: [],
+    members_removed: [],
     lease: await leaseEntries(store, slices),
     meta:
       compactRevision === 0 ? [] : compactionMarks.map((mark) => named(mark, revisionKey(compactRevision))),

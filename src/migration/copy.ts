@@ -1,14 +1,16 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ImportServiceService as importService, type ApplyResponse } from '../../gen/synod/admin/v1/admin.js';
-import { inSteps, leasesInSteps } from '../etcd-data/database.js';
+import { inSteps } from '../etcd-data/database.js';
 import type { Auth } from '../state/auth/auth.js';
 import { importStepToWire } from '../state/codec/administration-wire.js';
 import type { ImportAction } from '../state/import-steps.js';
 import type { ImportedChange } from '../state/mvcc/import.js';
 import { initialCounters } from '../state/mvcc/store.js';
-import { MigrationError, type Endpoints } from './endpoints.js';
-import { compareKeys, grantedSecondsOf, leaseIdsOf, leasesWithKeys, revisionOf } from './reads.js';
-import { followChanges, withSnapshot } from './source.js';
+import { Backlog } from './backlog.js';
+import { MigrationError, Mismatch, type Endpoints } from './endpoints.js';
+import { CopiedLeases } from './leases.js';
+import { compactRevisionOf, compareKeys, headerOf, isReadable, revisionOf } from './reads.js';
+import { hasAuth, withSnapshot } from './source.js';
 
 type CopyPhase = 'importing' | 'following' | 'comparing' | 'waiting' | 'fencing';
 
@@ -24,13 +26,16 @@ export interface Clusters {
 }
 
 export interface MigrationOptions extends Clusters {
+  /** Whether the calls to etcd have a client certificate, and those to Synod have none. */
+  readonly isEtcdStricter: boolean;
   /** Whether the operator has asked for the changeover. */
   readonly isChangeoverDue: () => boolean;
   readonly onProgress: (progress: MigrationProgress) => void;
 }
 
 const pollMs = 50;
-const backlogLimitBytes = 32 * 1024 * 1024;
+const maintenanceIntervalMs = 1000;
+const maintenanceBytes = 2 ** 20;
 const comparisonAttempts = 3;
 
 /** Reads the state of the import linearizably. */
@@ -45,56 +50,100 @@ export const sendStep = (
 ): Promise<ApplyResponse> =>
   synod.call(importService.apply, { step: importStepToWire({ kind: 'import', run, number, action }) });
 
+/** Whether etcd may refuse clients that Synod admits. */
+export const isRestricted = async ({ etcd, isEtcdStricter }: MigrationOptions): Promise<boolean> =>
+  isEtcdStricter || hasAuth(etcd);
+
+export interface Claim {
+  readonly sourceClusterId: string;
+  readonly isMove: boolean;
+  readonly isRestricted: boolean;
+  readonly hasMismatch: boolean;
+}
+
 /** The copy of a running etcd cluster in a closed Synod cluster. Ending the watch is left to the signal of `etcd`. */
 export class Copy {
   /** When `catchUp` last returned. */
   caughtUpMs = 0;
-  #step: number;
-  #revision: number = initialCounters.revision;
-  /** What the watch has delivered, and Synod has not received yet. */
-  readonly #backlog: ImportedChange[][] = [];
-  #backlogBytes = 0;
-  #watchFailure: { readonly error: unknown } | undefined;
-  /** The granted seconds of the leases in Synod. */
-  readonly #leases = new Map<string, number>();
-  /** Those that a put has named since they were copied. etcd may have granted their ids again, with another time to live. */
-  readonly #usedLeases = new Set<string>();
+  /** Called when the copy has become restricted, before it gets any further change. */
+  onRestricted: (() => void) | undefined;
+  readonly leases: CopiedLeases;
+  readonly #backlog: Backlog;
+  /** Resolves with the number of the last step. */
+  #lastStep: Promise<number>;
+  #revision: number;
+  #compactRevision: number;
+  #isRestricted: boolean;
+  #maintainedMs = 0;
+  #unmaintainedBytes = 0;
 
-  constructor(
+  private constructor(
     private readonly options: MigrationOptions,
-    lastStep: number,
+    private readonly claim: Claim,
+    private readonly claimed: ApplyResponse,
   ) {
-    this.#step = lastStep;
+    this.#lastStep = Promise.resolve(claimed.lastStep);
+    this.#revision = claimed.copiedRevision;
+    this.#compactRevision = claimed.compactRevision;
+    this.#isRestricted = claim.isRestricted;
+    this.#backlog = new Backlog(options.etcd);
+    this.leases = new CopiedLeases(options, (action) => this.send(action));
   }
 
-  /** The revision that Synod has. */
+  /** Takes over what an earlier run has copied. An older state version can only begin again. */
+  static async take(options: MigrationOptions, found: ApplyResponse, claim: Claim): Promise<Copy> {
+    const action = { ...claim, kind: 'claim', isTrusted: false } as const;
+    const claimed = found.canFence ? await sendStep(options, found.lastStep + 1, action) : found;
+    return new Copy(options, claim, claimed);
+  }
+
+  /** The last whole revision that Synod has. */
   get revision(): number {
     return this.#revision;
   }
 
-  get leaseCount(): number {
-    return this.#leases.size;
+  get claimStep(): number | undefined {
+    return this.claimed.source?.claimStep;
   }
 
-  /**
-   * Imports a snapshot, and follows etcd until the changeover is due. Returns the users of the snapshot.
-   * @param checkAuth gets these users before Synod is changed
-   */
-  async follow(checkAuth?: (auth: Auth) => void): Promise<Auth> {
-    const { etcd, isChangeoverDue } = this.options;
-    const auth = await this.#importSnapshot(checkAuth);
-    followChanges(etcd, this.#revision, (changes) => this.#enqueue(changes)).catch(
-      (error: unknown) => (this.#watchFailure = { error }),
+  /** Whether etcd has all revisions since the last one of the copy. Only a comparison shows that they continue it. */
+  async canResume(): Promise<boolean> {
+    return this.#revision > 0 && isReadable(this.options.etcd, this.#revision);
+  }
+
+  /** Replaces the copy by a snapshot, and returns its users. */
+  importSnapshot(): Promise<Auth> {
+    const { etcd, onProgress } = this.options;
+    return withSnapshot(
+      etcd,
+      (bytes) => onProgress({ phase: 'downloading', bytes }),
+      async (database) => {
+        const auth = await database.auth();
+        if (auth.isEnabled) await this.restrict();
+        const compactRevision = await database.compactRevision();
+        const latest = await revisionOf(etcd);
+        await this.send({ kind: 'begin', compactRevision });
+        this.#revision = initialCounters.revision;
+        for await (const action of inSteps(database.changes())) {
+          await this.send(action);
+          onProgress({ phase: 'importing', revision: this.#revision, lagRevisions: latest - this.#revision });
+        }
+        this.#revision = Math.max(this.#revision, compactRevision);
+        this.#compactRevision = compactRevision;
+        return auth;
+      },
     );
+  }
+
+  async followUntilChangeover(): Promise<void> {
     await this.catchUp('importing');
-    while (!isChangeoverDue()) {
+    while (!this.options.isChangeoverDue()) {
       await this.catchUp('following');
       await this.pause();
     }
-    return auth;
   }
 
-  /** Returns the number of keys. Synod checks each later change against the keys that were compared. */
+  /** Returns the number of keys. Synod checks each later change against the keys that were compared. @throws Mismatch */
   async compare(): Promise<number> {
     const { etcd, synod } = this.options;
     for (let attempt = 1; ; attempt += 1) {
@@ -108,27 +157,12 @@ export class Copy {
     }
   }
 
-  /**
-   * A lease without keys causes no event, so leases are listed instead of followed. Only their difference is read and sent. One that has
-   * ended in etcd stays for as long as the copy has keys of it, which would otherwise never expire.
-   */
-  async copyLeases(): Promise<void> {
-    const { etcd, synod } = this.options;
-    const listed = await leaseIdsOf(etcd);
-    const unknown = [...listed].filter((id) => !this.#leases.has(id) || this.#usedLeases.has(id));
-    this.#usedLeases.clear();
-    const granted = await grantedSecondsOf(etcd, unknown);
-    for (const id of unknown) if (!granted.has(id)) listed.delete(id);
-    const ended = [...this.#leases.keys()].filter((id) => !listed.has(id));
-    const kept = await leasesWithKeys(synod, ended);
-    const changed = [...granted]
-      .filter(([id, ttlSeconds]) => this.#leases.get(id) !== ttlSeconds)
-      .map(([id, ttlSeconds]) => ({ id, ttlSeconds }));
-    const removed = ended.filter((id) => !kept.has(id)).map((id) => ({ id, ttlSeconds: 0 }));
-    for (const action of leasesInSteps([...changed, ...removed])) await this.send(action);
-    for (const { id, ttlSeconds } of changed) this.#leases.set(id, ttlSeconds);
-    for (const { id } of removed) this.#leases.delete(id);
-    await this.#compareLeases(changed.map(({ id }) => id));
+  /** etcd's present revision. @throws MigrationError if that cannot continue the copy */
+  async sourceRevision(): Promise<number> {
+    const { clusterId, revision } = await headerOf(this.options.etcd);
+    if (String(clusterId) !== this.claim.sourceClusterId)
+      throw new MigrationError('--from now leads to another cluster');
+    return Number(revision);
   }
 
   /**
@@ -139,27 +173,20 @@ export class Copy {
     phase: CopyPhase,
     inspect?: (changes: readonly ImportedChange[]) => Promise<void>,
   ): Promise<void> {
-    const latest = await revisionOf(this.options.etcd);
+    const latest = await this.sourceRevision();
     if (latest < this.#revision)
       throw new MigrationError('the revision of etcd has fallen; was it restored?');
+    this.#backlog.startAfter(this.#revision);
     for (;;) {
-      if (this.#watchFailure !== undefined) throw this.#watchFailure.error;
-      this.options.onProgress({
-        phase,
-        revision: this.#revision,
-        lagRevisions: Math.max(0, latest - this.#revision),
-      });
-      if (this.#revision >= latest) break;
-      const changes = this.#backlog.splice(0).flat();
-      this.#backlogBytes = 0;
-      if (changes.length === 0) {
-        await this.pause();
-        continue;
-      }
-      await inspect?.(changes);
-      for (const { lease } of changes)
-        if (lease !== undefined && this.#leases.has(lease)) this.#usedLeases.add(lease);
-      for await (const action of inSteps(changes)) await this.send(action);
+      const lagRevisions = Math.max(0, latest - this.#revision);
+      this.options.onProgress({ phase, revision: this.#revision, lagRevisions });
+      const batch = lagRevisions === 0 ? undefined : await this.#backlog.take();
+      if (phase !== 'fencing' && this.#needsMaintenance(batch !== undefined)) await this.#maintain();
+      if (batch === undefined) break;
+      await inspect?.(batch.changes);
+      this.leases.noteUses(batch.changes);
+      for await (const action of inSteps(batch.changes)) await this.send(action);
+      this.#unmaintainedBytes += batch.bytes;
     }
     this.caughtUpMs = performance.now();
   }
@@ -170,52 +197,54 @@ export class Copy {
       throw new MigrationError('the clusters have different revisions');
   }
 
-  async send(action: ImportAction): Promise<ApplyResponse> {
-    this.#step += 1;
-    const state = await sendStep(this.options, this.#step, action);
-    if (action.kind === 'changes') this.#revision = action.changes.at(-1)?.modRevision ?? this.#revision;
-    return state;
+  /** Hides the copy from clients that no access file identifies. */
+  async restrict(): Promise<void> {
+    if (this.#isRestricted || !this.claimed.canFence) return;
+    await this.send({ kind: 'report', isRestricted: true });
+    this.#isRestricted = true;
+    this.onRestricted?.();
+  }
+
+  /** Steps wait for their turn. After one has failed, all do. */
+  send(action: ImportAction): Promise<ApplyResponse> {
+    const number = this.#lastStep.then((last) => last + 1);
+    const response = number.then((next) => this.#apply(next, action));
+    this.#lastStep = response.then(() => number);
+    this.#lastStep.catch(() => undefined);
+    return response;
   }
 
   pause(ms = pollMs): Promise<void> {
     return sleep(Math.max(0, ms), undefined, { signal: this.options.etcd.signal });
   }
 
-  #importSnapshot(checkAuth: ((auth: Auth) => void) | undefined): Promise<Auth> {
-    const { etcd, onProgress } = this.options;
-    return withSnapshot(
-      etcd,
-      (bytes) => onProgress({ phase: 'downloading', bytes }),
-      async (database) => {
-        const auth = await database.auth();
-        checkAuth?.(auth);
-        const compactRevision = await database.compactRevision();
-        const latest = await revisionOf(etcd);
-        await this.send({ kind: 'begin', compactRevision });
-        for await (const action of inSteps(database.changes())) {
-          await this.send(action);
-          onProgress({ phase: 'importing', revision: this.#revision, lagRevisions: latest - this.#revision });
-        }
-        this.#revision = Math.max(this.#revision, compactRevision);
-        return auth;
-      },
-    );
+  async #apply(number: number, action: ImportAction): Promise<ApplyResponse> {
+    if (action.kind !== 'changes') return sendStep(this.options, number, action);
+    const state = await sendStep(this.options, number, action).catch((error: unknown) => {
+      const isRejected = error instanceof MigrationError && error.code === 'FAILED_PRECONDITION';
+      throw isRejected && /revision \d/.test(error.message) ? new Mismatch(error.message) : error;
+    });
+    const last = action.changes.at(-1)?.modRevision ?? 0;
+    this.#revision = Math.max(this.#revision, action.isComplete ? last : last - 1);
+    return state;
   }
 
-  async #compareLeases(changed: readonly string[]): Promise<void> {
-    const { synod } = this.options;
-    const listed = await leaseIdsOf(synod);
-    const granted = await grantedSecondsOf(synod, changed);
-    const isSame =
-      listed.size === this.#leases.size &&
-      [...listed].every((id) => this.#leases.has(id)) &&
-      changed.every((id) => granted.get(id) === this.#leases.get(id));
-    if (!isSame) throw new MigrationError('the clusters have different leases');
+  /** A trial shows its data, so it checks etcd's authentication before each batch. */
+  #needsMaintenance(hasBatch: boolean): boolean {
+    if (!this.claimed.canFence) return false;
+    if (hasBatch && !this.claim.isMove) return true;
+    const isDue = performance.now() - this.#maintainedMs >= maintenanceIntervalMs;
+    return isDue || this.#unmaintainedBytes >= maintenanceBytes;
   }
 
-  async #enqueue(changes: ImportedChange[]): Promise<void> {
-    this.#backlog.push(changes);
-    for (const { key, value } of changes) this.#backlogBytes += key.length + value.length;
-    while (this.#backlogBytes > backlogLimitBytes) await this.pause();
+  /** Follows what causes no event: authentication, and compactions. */
+  async #maintain(): Promise<void> {
+    const { etcd } = this.options;
+    if (!this.#isRestricted && (await hasAuth(etcd))) await this.restrict();
+    const revision = await compactRevisionOf(etcd, this.#compactRevision, this.#revision);
+    if (revision > this.#compactRevision) await this.send({ kind: 'compact', revision });
+    this.#compactRevision = revision;
+    this.#maintainedMs = performance.now();
+    this.#unmaintainedBytes = 0;
   }
 }

@@ -1,3 +1,4 @@
+import { setMaxListeners } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Client, MethodDefinition } from '@grpc/grpc-js';
 import { CallError, type CallCode } from '../rpc/call-error.js';
@@ -17,6 +18,9 @@ export class MigrationError extends Error {
   }
 }
 
+/** The copy is not what its source has. */
+export class Mismatch extends MigrationError {}
+
 const retryMs = 100;
 const passingCodes: readonly CallCode[] = ['UNAVAILABLE', 'DEADLINE_EXCEEDED', 'CANCELLED', 'INTERNAL'];
 
@@ -26,11 +30,32 @@ export class Endpoints {
 
   /** @param timeoutMs for each attempt, and for the retries after the first failure */
   constructor(
-    private readonly name: string,
+    readonly name: string,
     private readonly channels: readonly Client[],
     readonly timeoutMs: number,
     readonly signal: AbortSignal,
   ) {}
+
+  /** The same members, for calls that also end with this signal. */
+  until(signal: AbortSignal, timeoutMs = this.timeoutMs): Endpoints {
+    return new Endpoints(this.name, this.channels, timeoutMs, signal);
+  }
+
+  /** Each member by itself, without failover. */
+  get members(): Endpoints[] {
+    return this.channels.map(
+      (channel) =>
+        new Endpoints(
+          `${this.name} at ${channel
+            .getChannel()
+            .getTarget()
+            .replace(/^\w+:\/*/, '')}`,
+          [channel],
+          this.timeoutMs,
+          this.signal,
+        ),
+    );
+  }
 
   call<Request, Response>(method: MethodDefinition<Request, Response>, request: Request): Promise<Response> {
     const { timeoutMs, signal } = this;
@@ -78,18 +103,54 @@ export class Endpoints {
           passingCodes.includes(code) ||
           retryAfterMs !== undefined ||
           (needsLogin(message) && anonymousCalls <= this.channels.length);
+        if (passes) this.#index = index + 1;
         if (!passes || performance.now() > endMs) throw this.#failure(error);
       }
-      this.#index = index + 1;
       await sleep(retryMs, undefined, { signal: this.signal });
     }
   }
 
-  close(): void {
-    for (const channel of this.channels) channel.close();
-  }
-
   #failure({ message, code }: CallError): MigrationError {
     return new MigrationError(`${this.name}: ${describeCallError(message)}`, code);
+  }
+}
+
+/** Runs `work` with a signal that aborts when it has ended, so that nothing that it has started stays behind. */
+export async function withOwnSignal<Value>(
+  parent: AbortSignal,
+  work: (signal: AbortSignal) => Promise<Value>,
+): Promise<Value> {
+  const controller = new AbortController();
+  const abort = (): void => controller.abort();
+  setMaxListeners(0, controller.signal);
+  parent.addEventListener('abort', abort);
+  if (parent.aborted) abort();
+  try {
+    return await work(controller.signal);
+  } finally {
+    parent.removeEventListener('abort', abort);
+    abort();
+  }
+}
+
+const pollMs = 500;
+
+/** Repeats a check until it returns true or the signal aborts. A failure is noted once, and does not end the checks. */
+export async function poll(
+  check: () => Promise<boolean>,
+  onNote: (text: string) => void,
+  signal: AbortSignal,
+): Promise<void> {
+  let failure: string | undefined;
+  for (;;) {
+    try {
+      if (await check()) return;
+      failure = undefined;
+    } catch (error) {
+      if (!(error instanceof MigrationError)) throw error;
+      if (failure !== (error.code ?? error.message)) onNote(error.message);
+      failure = error.code ?? error.message;
+    }
+    await sleep(pollMs, undefined, { signal });
   }
 }

@@ -5,15 +5,16 @@
  */
 
 import type { ApplyResponse } from '../../gen/synod/admin/v1/admin.js';
-import type { Auth } from '../state/auth/auth.js';
+import { initialAuth, type Auth } from '../state/auth/auth.js';
 import { ChangeoverPhase, hasChangedOver, isFencing, type Changeover } from '../state/changeover.js';
 import { clearAlarm, foreignAlarm, hasAlarm, raiseAlarm, rejectsWrites } from './alarm.js';
-import { Copy, importStateOf, sendStep, type MigrationOptions } from './copy.js';
-import { MigrationError } from './endpoints.js';
+import { Copy, importStateOf, isRestricted, sendStep, type MigrationOptions } from './copy.js';
+import { MigrationError, Mismatch, withOwnSignal } from './endpoints.js';
 import { confirmStopped, watchUntilConfirmed } from './hold.js';
-import { targetObstacle, type Migrated } from './migration.js';
+import { keepLeasesAlive } from './leases.js';
+import { otherSource, targetObstacle, type Migrated } from './migration.js';
 import { clusterIdOf, leaseIdsOf, overdueLeases, respondingClusters, revisionOf } from './reads.js';
-import { currentAuth, hasAuthChanged } from './source.js';
+import { currentAuth, hasAuth, hasAuthChanged } from './source.js';
 
 /** What this run knows of the two clusters, for the message of a failure. */
 export type Standing =
@@ -40,6 +41,12 @@ export interface FenceOptions extends MigrationOptions {
 
 /** The writes stop only once a round of catching up is this short, because the pause has one such round. */
 const lagLimitMs = 500;
+/** A shorter pause costs no client its lease, and renewals would prolong it. */
+const renewalDelayMs = 1000;
+const relayPollMs = 10;
+
+export const silentRelay = (id: number): string =>
+  `replica ${id} of Synod may relay clients to etcd, and does not respond; start it, or stop it for good and remove it`;
 
 export const cannotFence = 'a fence and an abort need state version 16; upgrade all replicas of Synod';
 
@@ -71,7 +78,7 @@ export class FencedMigration {
     return moved?.result ?? { revision: changeover.revision };
   }
 
-  /** Discards any unfinished import, and clears its alarm. Returns the ids of the leases that have run out meanwhile. @throws MigrationError */
+  /** Ends any unfinished import, and clears its alarm. Returns the ids of the leases that have run out meanwhile. @throws MigrationError */
   async abort(): Promise<string[]> {
     const { etcd, synod } = this.options;
     this.standing = 'undecided';
@@ -111,7 +118,7 @@ export class FencedMigration {
     found: ApplyResponse,
     checkNewAttempt: () => void,
   ): Promise<{ result: Migrated; changeover: Changeover | undefined }> {
-    const { etcd, hasCredentials } = this.options;
+    const { etcd, synod, hasCredentials } = this.options;
     if (!found.canFence) throw new MigrationError(cannotFence);
     const { state, wasFenced } = await this.#endEarlierAttempt(found);
     if (!wasFenced) checkNewAttempt();
@@ -119,26 +126,30 @@ export class FencedMigration {
     if (obstacle !== undefined) throw new MigrationError(obstacle);
     await this.#checkNoForeignAlarm();
     const sourceClusterId = await clusterIdOf(etcd);
-    const copy = new Copy(this.options, state.lastStep);
-    const checkAuth = ({ isEnabled }: Auth): void => {
-      if (isEnabled && !hasCredentials) throw new MigrationError(needsCredentials);
-    };
-    const known = await copy.follow(checkAuth);
-    const keys = await copy.compare();
-    const auth = (await hasAuthChanged(etcd, known)) === true ? await currentAuth(etcd, known) : known;
-    checkAuth(auth);
-    await this.#checkNoForeignAlarm();
-    await this.#shortenLag(copy);
+    const other = otherSource(state, sourceClusterId);
+    if (other !== undefined) throw new MigrationError(other);
+    if (!hasCredentials && (await hasAuth(etcd))) throw new MigrationError(needsCredentials);
+    const claim = { sourceClusterId, isMove: true, isRestricted: await isRestricted(this.options) };
+    const copy = await Copy.take(this.options, state, { ...claim, hasMismatch: false });
+    const { keys, auth } = await this.#prepare(copy).catch(async (error: unknown) => {
+      if (!(error instanceof Mismatch)) throw error;
+      // The next run must not continue this copy.
+      await Copy.take(this.options, await importStateOf(synod), { ...claim, hasMismatch: true });
+      throw new MigrationError(`${error.message}, so the copy is discarded`);
+    });
     const startMs = performance.now();
-    const { changeover, users } = await this.#changeOver(copy, sourceClusterId, auth);
+    const { changeover, users } = await withOwnSignal(etcd.signal, (signal) => {
+      void keepLeasesAlive(etcd, copy.leases.grantedSeconds, renewalDelayMs, signal);
+      return this.#changeOver(copy, sourceClusterId, auth);
+    });
     const changeoverMs = Math.round(performance.now() - startMs);
     return {
       changeover,
-      result: { revision: copy.revision, keys, leases: copy.leaseCount, users, changeoverMs },
+      result: { revision: copy.revision, keys, leases: copy.leases.grantedSeconds.size, users, changeoverMs },
     };
   }
 
-  /** Clients must not wait for a new import, so etcd accepts writes again first. */
+  /** Clients must not wait for a new comparison, so etcd accepts writes again first. */
   async #endEarlierAttempt(found: ApplyResponse): Promise<{ state: ApplyResponse; wasFenced: boolean }> {
     if (found.changeover === undefined) return { state: found, wasFenced: false };
     const { etcd, onNote } = this.options;
@@ -160,12 +171,28 @@ export class FencedMigration {
   }
 
   /** Does all that can be done before the pause. */
+  async #prepare(copy: Copy): Promise<{ keys: number; auth: Auth }> {
+    const { etcd, synod, hasCredentials } = this.options;
+    const known = (await copy.canResume())
+      ? await currentAuth(etcd, initialAuth)
+      : await copy.importSnapshot();
+    await copy.followUntilChangeover();
+    const keys = await copy.compare();
+    const auth = (await hasAuthChanged(etcd, known)) === true ? await currentAuth(etcd, known) : known;
+    if (auth.isEnabled && !hasCredentials) throw new MigrationError(needsCredentials);
+    await this.#checkNoForeignAlarm();
+    await this.#shortenLag(copy);
+    const [silent] = (await importStateOf(synod)).silentRelays;
+    if (silent !== undefined) throw new MigrationError(silentRelay(silent));
+    return { keys, auth };
+  }
+
   async #shortenLag(copy: Copy): Promise<void> {
-    await copy.copyLeases();
+    await copy.leases.update();
     await copy.catchUp('comparing');
     const endMs = performance.now() + this.options.etcd.timeoutMs;
     for (;;) {
-      await copy.copyLeases();
+      await copy.leases.update();
       const startMs = performance.now();
       await copy.catchUp('comparing');
       if (performance.now() - startMs <= lagLimitMs) return;
@@ -183,11 +210,11 @@ export class FencedMigration {
     const { etcd, alarmId } = this.options;
     let auth = known;
     try {
-      await copy.send({ kind: 'fence', sourceClusterId, alarmId });
       this.standing = 'undecided';
+      await this.#awaitRelays(copy, await copy.send({ kind: 'fence', sourceClusterId, alarmId }));
       await raiseAlarm(etcd, alarmId);
       await copy.catchUp('fencing');
-      await copy.copyLeases();
+      await copy.leases.update();
       auth = await this.#finalAuth(known);
       await copy.checkRevision();
       await this.#checkFence(copy.revision);
@@ -200,6 +227,16 @@ export class FencedMigration {
       });
       if (changeover === undefined) throw error;
       return { changeover, users: auth.users.size };
+    }
+  }
+
+  /** The clients of a closed relay wait, and so never see the errors of the alarm. */
+  async #awaitRelays(copy: Copy, fenced: ApplyResponse): Promise<void> {
+    const { synod } = this.options;
+    const endMs = performance.now() + synod.timeoutMs;
+    for (let [open] = fenced.relays; open !== undefined; [open] = (await importStateOf(synod)).relays) {
+      if (performance.now() > endMs) throw new MigrationError(silentRelay(open));
+      await copy.pause(relayPollMs);
     }
   }
 

@@ -1,31 +1,12 @@
 // The time between the opening of Synod and the operator's confirmation that etcd is stopped.
 
-import { setTimeout as sleep } from 'node:timers/promises';
 import { ChangeoverPhase, type Changeover } from '../state/changeover.js';
 import { hasAlarm, raiseAlarm } from './alarm.js';
 import { importStateOf, sendStep, type Clusters } from './copy.js';
-import { MigrationError, type Endpoints } from './endpoints.js';
+import { MigrationError, poll, type Endpoints } from './endpoints.js';
 import { headerOf, respondingClusters } from './reads.js';
 
-const pollMs = 500;
-
 type OnNote = (text: string) => void;
-
-/** Repeats a check until it returns true or the signal aborts. A failure is noted once, and does not end the checks. */
-async function poll(check: () => Promise<boolean>, onNote: OnNote, signal: AbortSignal): Promise<void> {
-  let failure: string | undefined;
-  for (;;) {
-    try {
-      if (await check()) return;
-      failure = undefined;
-    } catch (error) {
-      if (!(error instanceof MigrationError)) throw error;
-      if (failure !== (error.code ?? error.message)) onNote(error.message);
-      failure = error.code ?? error.message;
-    }
-    await sleep(pollMs, undefined, { signal });
-  }
-}
 
 /** Raises the alarm again if someone has disarmed it. Describes the writes that etcd has accepted; undefined if there are none. */
 async function keepFence(

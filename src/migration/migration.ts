@@ -3,9 +3,9 @@ import { fromBinaryString } from '../runtime/bytes.js';
 import type { Auth } from '../state/auth/auth.js';
 import { isFencing } from '../state/changeover.js';
 import type { ImportedChange } from '../state/mvcc/import.js';
-import { Copy, importStateOf, type Clusters, type MigrationOptions } from './copy.js';
+import { Copy, importStateOf, isRestricted, type Clusters, type MigrationOptions } from './copy.js';
 import { MigrationError } from './endpoints.js';
-import { leaseIdsOf, leasesOfKeys } from './reads.js';
+import { clusterIdOf, leaseIdsOf, leasesOfKeys } from './reads.js';
 import { currentAuth } from './source.js';
 
 export interface Migrated {
@@ -28,6 +28,14 @@ export function targetObstacle(state: ApplyResponse): string | undefined {
     ? undefined
     : 'Synod is not empty: it has been written to, or has leases or users. Start a new cluster';
 }
+
+/** Describes why a copy that an earlier run has left must not be replaced; undefined if there is no such copy. */
+export function otherSource({ source }: ApplyResponse, clusterId: string): string | undefined {
+  if (source === undefined || source.clusterId === clusterId) return undefined;
+  return `Synod has a copy of another cluster, whose id is ${source.clusterId}. Correct --from, or start a new Synod cluster`;
+}
+
+export const needsFence = 'replicas of Synod relay their clients to etcd; run the command with --fence';
 
 /** Whether each revision only deletes keys of a lease that has ended. Synod must not have these revisions yet. */
 async function areExpiries({ etcd, synod }: Clusters, changes: readonly ImportedChange[]): Promise<boolean> {
@@ -52,19 +60,26 @@ export class Migration {
     const state = await importStateOf(this.options.synod);
     const obstacle = targetObstacle(state);
     if (obstacle !== undefined) throw new MigrationError(obstacle);
-    const copy = new Copy(this.options, state.lastStep);
-    const known = await copy.follow();
+    if (state.relays.length > 0) throw new MigrationError(needsFence);
+    const copy = await Copy.take(this.options, state, {
+      sourceClusterId: await clusterIdOf(this.options.etcd),
+      isMove: true,
+      isRestricted: await isRestricted(this.options),
+      hasMismatch: false,
+    });
+    const known = await copy.importSnapshot();
+    await copy.followUntilChangeover();
     const startMs = performance.now();
     const keys = await copy.compare();
     const auth = await this.#waitForQuiet(copy, known);
-    await copy.copyLeases();
+    await copy.leases.update();
     await copy.checkRevision();
     this.isOpening = true;
     await copy.send({ kind: 'finish', auth });
     return {
       revision: copy.revision,
       keys,
-      leases: copy.leaseCount,
+      leases: copy.leases.grantedSeconds.size,
       users: auth.users.size,
       changeoverMs: Math.round(performance.now() - startMs),
     };
@@ -77,7 +92,7 @@ export class Migration {
     let auth = known;
     for (let round = 0; ; round += 1) {
       auth = await currentAuth(etcd, auth);
-      await copy.copyLeases();
+      await copy.leases.update();
       await copy.pause(copy.caughtUpMs + quietMs - performance.now());
       const seen = { hasWrites: false };
       await copy.catchUp(round === 0 ? 'comparing' : 'waiting', async (changes) => {

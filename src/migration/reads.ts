@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import {
   KVService,
   LeaseService,
@@ -6,12 +7,13 @@ import {
   type ResponseHeader,
 } from '../../gen/etcdserverpb/rpc.js';
 import type { KeyValue } from '../../gen/mvccpb/kv.js';
-import { MigrationError, type Endpoints } from './endpoints.js';
+import { MigrationError, Mismatch, type Endpoints } from './endpoints.js';
 
 export const zeroByte = Buffer.alloc(1);
 const plainRange = { ...RangeRequest.decode(Buffer.alloc(0)), key: zeroByte };
 const pageBytes = 4 * 1024 * 1024;
 const concurrentCalls = 64;
+const workMs = 100;
 
 /** The header of a linearizable read. */
 export async function headerOf(cluster: Endpoints): Promise<ResponseHeader> {
@@ -25,6 +27,37 @@ export const revisionOf = async (cluster: Endpoints): Promise<number> =>
 
 export const clusterIdOf = async (cluster: Endpoints): Promise<string> =>
   String((await headerOf(cluster)).clusterId);
+
+/** Whether a revision is neither compacted nor in the future. */
+export async function isReadable(cluster: Endpoints, revision: number): Promise<boolean> {
+  try {
+    await cluster.call(KVService.range, { ...plainRange, countOnly: true, revision: BigInt(revision) });
+    return true;
+  } catch (error) {
+    if (error instanceof MigrationError && error.code === 'OUT_OF_RANGE') return false;
+    throw error;
+  }
+}
+
+/**
+ * The revision of the last compaction, but at least `lowest` and at most `highest`. It is found by bisection, because the only calls
+ * that report it read the whole history.
+ */
+export async function compactRevisionOf(
+  cluster: Endpoints,
+  lowest: number,
+  highest: number,
+): Promise<number> {
+  let compacted = Math.max(lowest, 1);
+  if (await isReadable(cluster, compacted)) return lowest;
+  let kept = highest;
+  while (kept - compacted > 1) {
+    const middle = Math.floor((compacted + kept) / 2);
+    if (await isReadable(cluster, middle)) kept = middle;
+    else compacted = middle;
+  }
+  return kept;
+}
 
 /** Asks each endpoint once, and returns the cluster ids of those that respond. */
 export async function respondingClusters(cluster: Endpoints): Promise<string[]> {
@@ -63,10 +96,25 @@ async function* allKeys(cluster: Endpoints, revision: number): AsyncGenerator<Ke
 
 const numbers = ['createRevision', 'modRevision', 'version', 'lease'] as const;
 
-/** Returns the number of keys. @throws MigrationError unless both clusters have the same at this revision */
-export async function compareKeys(source: Endpoints, target: Endpoints, revision: number): Promise<number> {
+/**
+ * Returns the number of keys.
+ * @param revision 0 for the latest, of clusters that accept no writes
+ * @param restFactor for how many times the duration of its reads the comparison pauses
+ * @throws Mismatch unless both clusters have the same keys
+ */
+export async function compareKeys(
+  source: Endpoints,
+  target: Endpoints,
+  revision: number,
+  restFactor = 0,
+): Promise<number> {
   const [expected, actual] = [allKeys(source, revision), allKeys(target, revision)];
+  let startMs = performance.now();
   for (let count = 0; ; count += 1) {
+    if (restFactor > 0 && performance.now() - startMs > workMs) {
+      await sleep(restFactor * (performance.now() - startMs), undefined, { signal: source.signal });
+      startMs = performance.now();
+    }
     const [{ value: one }, { value: other }] = await Promise.all([expected.next(), actual.next()]);
     const either = one ?? other;
     if (either === undefined) return count;
@@ -76,14 +124,15 @@ export async function compareKeys(source: Endpoints, target: Endpoints, revision
       one.key.equals(other.key) &&
       one.value.equals(other.value) &&
       numbers.every((field) => one[field] === other[field]);
-    if (isSame !== true)
-      throw new MigrationError(
-        `the clusters differ at the key ${JSON.stringify(either.key.toString())} in revision ${revision}`,
-      );
+    if (isSame === true) continue;
+    // If one cluster lacks a key, it is the lower one.
+    const { key } = other !== undefined && other.key.compare(either.key) < 0 ? other : either;
+    const place = revision === 0 ? '' : ` in revision ${revision}`;
+    throw new Mismatch(`the clusters differ at the key ${JSON.stringify(key.toString())}${place}`);
   }
 }
 
-async function forEachConcurrently<Item>(
+export async function forEachConcurrently<Item>(
   items: Iterable<Item>,
   visit: (item: Item) => Promise<void>,
 ): Promise<void> {

@@ -11,9 +11,9 @@ import { usedBytes } from '../state/quota.js';
 import { foreignAlarm } from './alarm.js';
 import { importStateOf } from './copy.js';
 import { MigrationError } from './endpoints.js';
-import { cannotFence, needsCredentials, type FenceOptions } from './fenced.js';
-import { targetObstacle } from './migration.js';
-import { compareKeys, grantedSecondsOf, leaseIdsOf, revisionOf } from './reads.js';
+import { cannotFence, needsCredentials, silentRelay, type FenceOptions } from './fenced.js';
+import { needsFence, otherSource, targetObstacle } from './migration.js';
+import { clusterIdOf, compareKeys, grantedSecondsOf, leaseIdsOf, revisionOf } from './reads.js';
 import { withSnapshot } from './source.js';
 
 export interface Rehearsal {
@@ -88,6 +88,10 @@ export async function rehearse(
     const obstacle = targetObstacle(state);
     if (obstacle !== undefined) obstacles.push(obstacle);
     if (withFence && !state.canFence) obstacles.push(cannotFence);
+    const other = withFence ? otherSource(state, await clusterIdOf(etcd)) : undefined;
+    if (other !== undefined) obstacles.push(other);
+    if (withFence) obstacles.push(...state.silentRelays.map(silentRelay));
+    else if (state.relays.length > 0) obstacles.push(needsFence);
     const { dbSizeQuota } = await synod.call(MaintenanceService.status, {});
     if (dbSizeQuota > 0n && dbSizeQuota < (figures['quotaUsedBytes'] ?? 0))
       obstacles.push(`the data exceeds Synod's quota of ${dbSizeQuota} bytes`);

@@ -52,6 +52,16 @@ export async function withSnapshot<Value>(
   }
 }
 
+/** etcd 3.4 cannot report whether its authentication is enabled, so any user counts there. */
+export async function hasAuth(etcd: Endpoints): Promise<boolean> {
+  try {
+    return (await etcd.call(AuthService.authStatus, {})).enabled;
+  } catch (error) {
+    if (!(error instanceof MigrationError) || error.code !== 'UNIMPLEMENTED') throw error;
+    return (await etcd.call(AuthService.userList, {})).users.length > 0;
+  }
+}
+
 /** Returns undefined if only a snapshot can show that. */
 export async function hasAuthChanged(etcd: Endpoints, known: Auth): Promise<boolean | undefined> {
   try {
@@ -99,7 +109,7 @@ function changesOf({ events, canceled, cancelReason, compactRevision }: WatchRes
   return events.flatMap(({ kv }) => (kv === undefined ? [] : changeFromEtcd(kv)));
 }
 
-/** Passes on all changes after a revision, in whole revisions. Ends only by an error. */
+/** Passes on all changes after a revision, in whole revisions. Calls `take` for each response, and ends only by an error. */
 export function followChanges(
   etcd: Endpoints,
   after: number,
@@ -112,7 +122,7 @@ export function followChanges(
   return etcd.retry(async (channel, onProgress) => {
     // A watch does not report an expired token in a way that causes a new login.
     await headerOf(etcd);
-    const fragments: ImportedChange[][] = [];
+    const revisions: ImportedChange[][] = [];
     for await (const response of duplexCall(
       channel,
       WatchService.watch,
@@ -120,10 +130,14 @@ export function followChanges(
       metadata,
       etcd.signal,
     )) {
-      fragments.push(changesOf(response));
+      for (const change of changesOf(response)) {
+        const last = revisions.at(-1);
+        if (last?.[0]?.modRevision === change.modRevision) last.push(change);
+        else revisions.push([change]);
+      }
       onProgress();
-      if (response.fragment) continue;
-      const changes = fragments.splice(0).flat();
+      // The fragments of one response can hold a thousand revisions, and only the last one can continue.
+      const changes = revisions.splice(0, revisions.length - Number(response.fragment)).flat();
       revision = changes.at(-1)?.modRevision ?? revision;
       await take(changes);
     }

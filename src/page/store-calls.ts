@@ -114,6 +114,7 @@ export class StoreCalls {
   readonly read = (body: unknown, request: IncomingMessage): StoreView => {
     const { replica } = this;
     const rights = this.rightsOf(request);
+    this.#checkCopyAccess(request);
     return {
       ...new StoreReader(this.#store(), rights, parseBody(storeQuery, body)).view((id) =>
         replica.leaseRemainingMs(id),
@@ -159,6 +160,19 @@ export class StoreCalls {
       );
     return { revision: Number(header?.revision), slot: this.replica.status().log.applied ?? 0 };
   };
+
+  /** An unfinished import has etcd's keys, but not its users. */
+  #checkCopyAccess(request: IncomingMessage): void {
+    const { isImporting, source } = this.replica.administration;
+    if (!isImporting) return;
+    const user = this.access?.userOf(credentialsOf(request));
+    if (user === undefined ? source?.isRestricted === false : !(user instanceof CallError) && user.isAdmin)
+      return;
+    throw new PageError(
+      409,
+      "Only an administrator of an access file can see etcd's keys during a migration.",
+    );
+  }
 
   #store(): ReadView {
     const view = this.replica.view();

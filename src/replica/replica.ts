@@ -1,5 +1,5 @@
 import type { MemoryPlan } from '../runtime/memory-plan.js';
-import type { Login } from '../state/administration.js';
+import { closureOf, isClosed, type Login } from '../state/administration.js';
 import type { SavedKeys } from '../state/snapshot/saved-keys.js';
 import type { StateView } from '../state/snapshot/writer.js';
 import { isHeld } from '../state/changeover.js';
@@ -235,7 +235,7 @@ export class Replica<Opened extends Engine = Engine> {
       findRenewals: (ids) => this.pendingRenewals.find(ids),
       versions: () => state.versions,
       stateChanged: state.changed,
-      isHeld: (lease) => state.administration.isImporting || isHeld(state.administration, lease),
+      isHeld: (lease) => isClosed(state.administration) || isHeld(state.administration, lease),
       propose: (command: LeaseCommand) => log.propose(encodeCommand(command), closing),
       ...{ ...turns, log, random: settings.random },
     });
@@ -534,9 +534,7 @@ export class Replica<Opened extends Engine = Engine> {
       return 'the disk is full: writes are rejected until space is freed';
     if (this.#snapshots.isFetching)
       return 'needs log entries that its peers have compacted, and fetches these or a snapshot from them';
-    const closed = this.#state.administration.isImporting
-      ? 'closed to clients until `synod migrate` completes'
-      : '';
+    const closed = closureOf(this.#state.administration);
     return this.engine.unavailableReason || this.#admission.unavailableReason || this.#outage() || closed;
   }
 

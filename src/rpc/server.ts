@@ -81,6 +81,18 @@ async function socketsOf(host: string): Promise<ListenOptions[]> {
 const passingTo = (listener: NetServer): NetServer =>
   createServer({ noDelay: true }, (socket) => listener.emit('connection', socket));
 
+/** Gets each new connection before anything is read from it, and calls `serve` if and when the server shall have it. */
+export type Gate = (socket: Socket, serve: () => void) => void;
+
+/** A listener of TLS follows its certificates between the two events that it gets from here. */
+function behindGate(listener: NetServer, gate: Gate): NetServer {
+  const front = createServer({ noDelay: true }, (socket) =>
+    gate(socket, () => listener.emit('connection', socket)),
+  );
+  for (const event of ['listening', 'close']) front.once(event, () => listener.emit(event));
+  return front;
+}
+
 type ObserverFor = (path: string, request: MethodHandler['request']) => CallObserver;
 
 /** A gRPC server on one or more addresses. */
@@ -174,11 +186,15 @@ export class Server {
    * @throws ListenError
    * @throws CredentialsError
    */
-  async listen(address: Address, tls?: ListenerTls, only?: Traffic): Promise<Address> {
+  async listen(address: Address, tls?: ListenerTls, only?: Traffic, gate?: Gate): Promise<Address> {
+    const create = async (): Promise<NetServer> => {
+      const listener = await this.#createListener(tls, only);
+      return gate === undefined ? listener : behindGate(listener, gate);
+    };
     try {
-      if (address.kind === 'tcp') return { ...address, port: await this.#listenAtHost(address, tls, only) };
+      if (address.kind === 'tcp') return { ...address, port: await this.#listenAtHost(address, create) };
       await removeStaleSocket(address);
-      await this.#bind(await this.#createListener(tls, only), { path: address.path });
+      await this.#bind(await create(), { path: address.path });
       return address;
     } catch (error) {
       if (error instanceof CredentialsError) throw error;
@@ -196,14 +212,13 @@ export class Server {
   /** Listens on all addresses of a host: `localhost` has one of IPv4 and one of IPv6. Returns the port. */
   async #listenAtHost(
     { host, port }: { readonly host: string; readonly port: number },
-    tls: ListenerTls | undefined,
-    only: Traffic | undefined,
+    create: () => Promise<NetServer>,
   ): Promise<number> {
     let first: NetServer | undefined;
     let boundPort = port;
     let failure: unknown;
     for (const options of await socketsOf(host)) {
-      const listener = first === undefined ? await this.#createListener(tls, only) : passingTo(first);
+      const listener = first === undefined ? await create() : passingTo(first);
       try {
         boundPort = await this.#bind(listener, { ...options, port: boundPort });
         first ??= listener;

@@ -34,6 +34,7 @@ import type {
   StartReplicaOptions,
 } from './options.js';
 import type { OnPeerSocket } from './peer-channel.js';
+import type { RelayConfig } from './relay.js';
 import type { ClusterOptions, DirectoryOptions } from './storage.js';
 import type { EtcdTrust } from './tls.js';
 
@@ -54,6 +55,7 @@ export interface NodeConfig extends Given<NodeOptions>, Given<LoginOptions>, Dir
   /** Whether `tls` applies to further listeners only. */
   readonly isFirstListenerPlain?: boolean;
   readonly furtherListeners?: readonly FurtherListener[];
+  readonly relay?: RelayConfig | undefined;
   /** Whether HTTP gives no access to keys, through the JSON gateway or the live page. */
   readonly isGatewayOff?: boolean;
   readonly etcdTrust?: EtcdTrust;

@@ -42,7 +42,7 @@ const votersToWire = ({ ids, leaving, isSettled, ...voters }: VotersStatus): Vot
 
 export const statusToWire = (
   status: ReplicaStatus,
-): Omit<GetStatusResponse, 'activity' | 'peerServicesOpen' | 'restorable'> => {
+): Omit<GetStatusResponse, 'activity' | 'peerServicesOpen' | 'restorable' | 'trial'> => {
   const refused = (cause: Parameters<typeof status.refusals.get>[0]) => status.refusals.get(cause) ?? 0;
   const { log } = status;
   return {

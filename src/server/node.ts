@@ -11,6 +11,7 @@ import { hasInterceptors, serverFactory } from './interceptors/option.js';
 import { listenAddresses, type ListenAddresses } from './listeners.js';
 import { Monitoring } from './monitoring/monitoring.js';
 import { groupConnector, openPeerChannel, PeerChannels } from './peer-channel.js';
+import { Relay } from './relay.js';
 import { closeGraceMs, serveClientServices } from './services/client-services.js';
 import { publishHealth } from './services/health.js';
 import { serveHealthAndReflection } from './services/operator-services.js';
@@ -36,6 +37,7 @@ export interface HostedReplica {
  */
 export class Node {
   readonly channels: PeerChannels;
+  readonly relay: Relay | undefined;
   readonly #metricsServer = new Server();
   #access: AccessControl | undefined;
   #authCheck: NodeJS.Timeout | undefined;
@@ -57,6 +59,7 @@ export class Node {
         peerServer.bytes.add(socket);
       },
     );
+    this.relay = config.relay && new Relay(config.relay.target, config.logger);
     this.#metricsServer.limitConnections(metricsConnections, () => undefined);
     limitConnections(config.listeners.clients && clientServer, peerServer, config.logger);
   }
@@ -81,7 +84,7 @@ export class Node {
    * @throws ListenError, CredentialsError
    */
   async serve(replica: HostedReplica): Promise<ListenAddresses> {
-    const { listeners, furtherListeners = [], logger } = this.config;
+    const { listeners, furtherListeners = [], relay, logger } = this.config;
     const ofClients = furtherListeners.some(({ use }) => use === 'http') ? 'grpc' : undefined;
     const healths = await this.#addServices(replica.backend);
     // Peers record this incarnation as soon as they can connect, so their listener is last. A replica in memory that failed afterwards
@@ -100,6 +103,10 @@ export class Node {
       else if (use === 'peers') await this.peerServer.listen(address, tls, ofClients);
       else await this.clientServer.listen(address, tls, use === 'http' ? use : ofClients);
     }
+    if (relay !== undefined) {
+      const tls = relay.hasTls ? this.tls.clients : undefined;
+      await this.clientServer.listen(relay.listen, tls, ofClients, this.relay?.admit);
+    }
     const peers =
       listeners.peers && (await this.peerServer.listen(listeners.peers, this.tls.peers, ofClients));
     if (listeners.shared !== undefined) this.#warnOfOpenPeerServices(replica.backend);
@@ -114,6 +121,7 @@ export class Node {
     this.#access?.file?.close();
     await closeReplica();
     this.channels.retain([]);
+    this.relay?.close();
     await Promise.all(
       [this.clientServer, this.peerServer, this.#metricsServer].map((server) => server.close(closeGraceMs)),
     );

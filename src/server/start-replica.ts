@@ -2,6 +2,7 @@ import { compactByPolicy } from '../api/etcd/auto-compaction.js';
 import { realClock } from '../nodejs/clock.js';
 import { leastMemoryBytes, memoryLimitBytes, usableHeapBytes } from '../nodejs/memory.js';
 import { realRandom } from '../nodejs/random.js';
+import { RelayKeeper } from '../replica/relay-mode.js';
 import type { Replica } from '../replica/replica.js';
 import type { ReplicaSettings } from '../replica/replica-options.js';
 import { formatAddress } from '../rpc/address.js';
@@ -114,6 +115,13 @@ export async function runReplica(config: ReplicaConfig): Promise<VotingReplica> 
     });
     replica.start();
     await replica.loneFounder.listen();
+    new RelayKeeper({
+      replica,
+      relay: node.relay,
+      clock: realClock,
+      logger,
+      closing: closing.signal,
+    }).start();
     if (cluster.kind === 'founder') void warnOfMissingFounders(replica, logger, closing.signal);
     moving = storage.files && moveWhenRaised(storage.files, replica, logger, closing.signal);
     node.monitoring.backups = config.backups && new Backups(config.backups, replica, logger);

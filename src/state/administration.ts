@@ -1,7 +1,7 @@
 import type { SliceBudget, Sliced } from '../runtime/time-slices.js';
 import { formerWriteGrant, grantsOf, initialAuth, type Auth } from './auth/auth.js';
 import { canWithdraw, changeAuth, type AuthChange } from './auth/changes.js';
-import type { Changeover } from './changeover.js';
+import type { Changeover, Freeze, ImportSource, Relays } from './changeover.js';
 import { LeaseCoverage } from './lease-coverage.js';
 import type { ImportedChange, ImportedPart } from './mvcc/import.js';
 import type { StoreOperation } from './mvcc/operation.js';
@@ -29,6 +29,12 @@ export interface Administration {
   readonly importedPart?: ImportedPart | undefined;
   /** Absent unless an import has fenced its source. */
   readonly changeover?: Changeover | undefined;
+  /** Absent unless an unfinished import was claimed. */
+  readonly source?: ImportSource | undefined;
+  /** Absent unless a relay has opened for an unfinished import. */
+  readonly relays?: Relays | undefined;
+  /** Absent unless the store is closed for a return to etcd; see freeze.ts. */
+  readonly freeze?: Freeze | undefined;
   /** Absent in a cluster without shards. */
   readonly sharding?: Sharding | undefined;
   /** Absent unless the cluster was restored from a file. */
@@ -51,6 +57,18 @@ export const initialAdministration: Administration = {
   importStep: 0,
   pending: [],
 };
+
+/** Whether clients are rejected, and no lease expires. */
+export const isClosed = ({ isImporting, freeze }: Administration): boolean =>
+  isImporting || freeze !== undefined;
+
+/** Says why the store is closed; empty if it is open. */
+export function closureOf({ isImporting, freeze }: Administration): string {
+  if (freeze?.successorClusterId !== undefined)
+    return 'closed to clients for good: it is handed over to etcd';
+  if (freeze !== undefined) return 'closed to clients: `synod migrate-back` has frozen it';
+  return isImporting ? 'closed to clients until `synod migrate` completes' : '';
+}
 
 /** How the permissions for a write were checked by the replica that received it. */
 export interface Issuer {

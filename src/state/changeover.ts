@@ -7,12 +7,17 @@
  *
  * The alarm does not stop keep-alives. A client that still uses etcd therefore believes that it has its lease and its locks, so no
  * imported lease may expire here until the operator confirms that etcd is stopped.
+ *
+ * Nor does it stop reads. A replica that relays its clients to etcd therefore registers in the log first, and the store opens only after
+ * each such replica has stated that its relay is closed.
  */
 
-import { ChangeoverPhase, type Changeover } from '../../gen/synod/admin/v1/admin.js';
+import { ChangeoverPhase, type Changeover, type Relays } from '../../gen/synod/admin/v1/admin.js';
+import type { Membership } from '../replicated-log/membership.js';
 import type { Lease } from './mvcc/leases.js';
 
-export { ChangeoverPhase, type Changeover };
+export { ChangeoverPhase, type Changeover, type Relays };
+export type { Freeze, ImportClaim, ImportReport, ImportSource } from '../../gen/synod/admin/v1/admin.js';
 
 interface WithChangeover {
   readonly changeover?: Changeover | undefined;
@@ -32,3 +37,9 @@ export const hasChangedOver = (state: WithChangeover): boolean =>
 /** A held lease neither expires nor gets a new renewal number, so its number distinguishes it from the leases that were granted here. */
 export const isHeld = (state: WithChangeover, { renewal }: Lease): boolean =>
   holdsLeases(state) && renewal <= (state.changeover?.lastRenewal ?? 0);
+
+/** The members whose relays may be open. A removed replica exits, so its removal closes its relay. */
+export const openRelays = (
+  { relays }: { readonly relays?: Relays | undefined },
+  { replicas }: Pick<Membership, 'replicas'>,
+): number[] => (relays?.replicaIds ?? []).filter((id) => replicas.some((member) => member.id === id));

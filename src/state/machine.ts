@@ -325,8 +325,8 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     this.#state.sessions = new Sessions(this.#options.sessionParameters);
     setVersion(this.#state, latestVersion);
     this.#state.membership = foundersOf(this.#options, nextId);
-    const { sharding, layout, changeover, ...administration } = this.#state.administration;
-    if (sharding ?? layout ?? changeover) this.#state.administration = administration;
+    const { sharding, layout, changeover, freeze, ...administration } = this.#state.administration;
+    if (sharding ?? layout ?? changeover ?? freeze) this.#state.administration = administration;
     if (sharding !== undefined && this.versions !== undefined) {
       configureStore(this.versions, undefined);
       for (const { id, ttlSeconds, share } of this.versions.leases.view().entries())
@@ -343,6 +343,12 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
         this.#clusterId,
       );
     this.#state.limits = inheritedLimits;
+  }
+
+  /** For the restore of a trial: opens the store at its last whole revision. The change is not in the log. */
+  openCopy(): void {
+    const { source: _source, relays: _relays, ...administration } = this.#state.administration;
+    this.#state.administration = { ...administration, isImporting: false, importRun: '', pending: [] };
   }
 
   /** For a restore. A saved state without an id had no write since its own restore, so its parent counts. The change is not in the log. */

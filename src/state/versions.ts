@@ -69,7 +69,7 @@ export interface StateVersion {
   readonly hasSessionMetadata: boolean;
   /** Followers of `omnipaxos` decide with the vote of their leader (R28). */
   readonly reportsVotes: boolean;
-  /** An import can record a fence of its source, hold the imported leases, and be aborted; see changeover.ts. */
+  /** An import can be resumed, fence its source, hold its leases and be aborted, and a store can be frozen; see import/. */
   readonly hasChangeovers: boolean;
   /** A replica writes the snapshot format of the active version, so that replicas that are not upgraded yet can read it. */
   readonly snapshotFormat: number;

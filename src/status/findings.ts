@@ -6,6 +6,7 @@ import {
   leaderOf,
   type MemberState,
 } from './members.js';
+import type { ReachableStatus } from './report.js';
 
 /** What is wrong in a cluster that serves, and what to do. */
 export interface Finding {
@@ -17,7 +18,9 @@ export interface Finding {
     | 'catching-up'
     | 'trouble'
     | 'link-cut'
-    | 'peer-services-open';
+    | 'peer-services-open'
+    | 'trial'
+    | 'trial-trouble';
   readonly detail: string;
 }
 
@@ -109,10 +112,14 @@ export const diskHangs: Check = (members) => {
   return report && { state: 'trouble', detail: `Replica ${report.id}: ${report.trouble}. ${advice}` };
 };
 
+/** A replica in a trial is meant to be closed to clients. */
+export const isUntroubled = ({ trouble, trial }: ReachableStatus): boolean =>
+  trouble === '' || (trial !== null && trouble.startsWith('closed to clients'));
+
 export const trouble: Check = (members) => {
   const report = members
     .flatMap((member) => member.report ?? [])
-    .find((other) => (other.trouble !== '' || !other.serving) && !isCatchingUp(other));
+    .find((other) => (!isUntroubled(other) || !other.serving) && !isCatchingUp(other));
   return (
     report && { state: 'trouble', detail: `Replica ${report.id}: ${report.trouble || 'not serving yet'}.` }
   );
@@ -143,6 +150,28 @@ const peerServicesOpen: Check = (members) => {
   return { state: 'peer-services-open', detail: `${fact} ${advice}` };
 };
 
+/** The command reports every few seconds. The rest allows for clocks that differ. */
+const trialSilenceLimitMs = 60_000;
+
+function trialFinding(all: readonly MemberState[]): Finding | undefined {
+  const trials = all.flatMap(({ report }) => report?.trial ?? []);
+  const [trial] = trials.sort((one, other) => one.contactMsAgo - other.contactMsAgo);
+  if (trial === undefined) return undefined;
+  const { lagRevisions, provenRevision, mismatches, contactMsAgo, takenOver } = trial;
+  const proof = provenRevision === null ? 'not compared yet' : `proven equal at revision ${provenRevision}`;
+  const figures = `Trial of etcd's data, closed to clients: lag ${lagRevisions}, ${proof}, mismatches ${mismatches}.`;
+  const troubled = (advice: string): Finding => ({ state: 'trial-trouble', detail: `${figures} ${advice}` });
+  if (takenOver)
+    return troubled('A migration has taken the copy over. If it has ended, run it again, or with --abort.');
+  if (contactMsAgo > trialSilenceLimitMs)
+    return troubled(
+      `The copy has not followed etcd for ${formatSilence(contactMsAgo)}. Check the output of the command.`,
+    );
+  if (mismatches > 0)
+    return troubled('Unless etcd was restored, do not move; the output of the command names the key.');
+  return { state: 'trial', detail: figures };
+}
+
 /** The worst finding. Those of voters come before those of learners. */
 export function worstFinding(all: readonly MemberState[]): Finding | undefined {
   for (const isVoter of [true, false]) {
@@ -162,5 +191,5 @@ export function worstFinding(all: readonly MemberState[]): Finding | undefined {
       if (finding !== undefined) return finding;
     }
   }
-  return peerServicesOpen(all, all);
+  return peerServicesOpen(all, all) ?? trialFinding(all);
 }

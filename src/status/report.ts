@@ -45,7 +45,7 @@ const viewReport = (view: View) => ({
 const votersReport = ({ replicaIds, ...voters }: Voters) => ({ ...voters, ids: replicaIds });
 
 export function reachableStatus(endpoint: string, message: GetStatusResponse) {
-  const { slots, sessions, queue, storage, leader, view, voters } = message;
+  const { slots, sessions, queue, storage, leader, view, voters, trial } = message;
   return {
     endpoint,
     reachable: true as const,
@@ -84,6 +84,7 @@ export function reachableStatus(endpoint: string, message: GetStatusResponse) {
     restorable: message.restorable ?? null,
     digest: message.digest,
     peerServicesOpen: message.peerServicesOpen,
+    trial: trial ? { ...trial, provenRevision: trial.provenRevision ?? null } : null,
   };
 }
 

@@ -2,6 +2,7 @@ import {
   diskHangs,
   isInMemory,
   isRunning,
+  isUntroubled,
   nameReplicas,
   trouble,
   worstFinding,
@@ -149,7 +150,8 @@ const serves = ({ report }: MemberState): boolean =>
 const canVote = ({ report }: MemberState): boolean =>
   report !== undefined &&
   !hasFullDisk({ report }) &&
-  /^$|^no (leader|contact)|^the backup directory|fetches a snapshot/.test(report.trouble);
+  (isUntroubled(report) ||
+    /^no (leader|contact)|^the backup directory|fetches a snapshot/.test(report.trouble));
 
 function summarizeService(members: readonly MemberState[], newest: ReachableStatus): Summary {
   const voters = members.filter(({ isVoter }) => isVoter);
@@ -160,7 +162,7 @@ function summarizeService(members: readonly MemberState[], newest: ReachableStat
   const replicas = voters.length === 1 ? 'replica' : 'replicas';
   return {
     state,
-    severity: ['healthy', 'changing', 'catching-up'].includes(state) ? 'ok' : 'warning',
+    severity: ['healthy', 'changing', 'catching-up', 'trial'].includes(state) ? 'ok' : 'warning',
     headline: `${isUnknown ? 'At least ' : ''}${serving} of ${voters.length} ${replicas} ${serving === 1 ? 'is' : 'are'} serving.`,
     tolerance: isUnknown ? '' : toleranceText(tolerated, voters.length < 3),
     detail,

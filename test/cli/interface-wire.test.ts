@@ -3,8 +3,9 @@ import { createFileRegistry, fromBinary } from '@bufbuild/protobuf';
 import { FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt';
 import { expect } from 'chai';
 import { permissionDenied } from '../../src/api/access/rights.js';
+import { initialAdministration } from '../../src/state/administration.js';
 import { Unidentified } from '../../src/api/access/unidentified.js';
-import { closedForImport } from '../../src/api/call/errors.js';
+import { closedToClients } from '../../src/api/call/errors.js';
 import { memberErrors, refusalError as storeRefusalError } from '../../src/api/etcd/errors.js';
 import { checkOneUnit, NotHere, SessionElsewhere } from '../../src/api/shards/placement.js';
 import {
@@ -112,7 +113,7 @@ const clientErrors = [
   membersRefused(''),
   membersNotReady(''),
   new Unidentified('invalid-token', ''),
-  closedForImport(),
+  closedToClients({ ...initialAdministration, isImporting: true }),
   permissionDenied({ name: 'a' }, ''),
   sessionlessWriteError(new LogError({ kind: 'outcome-unknown', stage: 'proposed' })),
   ...(

@@ -69,6 +69,7 @@ export const replicaReport = (id: number, changes: Partial<ReachableStatus> = {}
   },
   digest: 'ab',
   restorable: null,
+  trial: null,
   peerServicesOpen: false,
   ...changes,
 });

@@ -1,6 +1,6 @@
 import { Metadata } from '@grpc/grpc-js';
 import { expect } from 'chai';
-import { mkdtempSync, renameSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import {
@@ -12,6 +12,7 @@ import {
   MaintenanceService,
 } from '../../gen/etcdserverpb/rpc.js';
 import { LockService } from '../../gen/v3lockpb/v3lock.js';
+import { channelsToEtcd } from '../../src/cli/migrate/clusters.js';
 import { parseAddress } from '../../src/rpc/address.js';
 import { duplexCall, openQuietChannel } from '../../src/rpc/channel.js';
 import { failure, put, range } from '../api/etcd/etcd-client.js';
@@ -19,6 +20,7 @@ import { RunningCommand } from '../processes/command.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
 import { forClient, forLoopback, TestAuthority } from '../support/certificates.js';
 import { etcdMembers, programOf, type EtcdMembers } from '../support/etcd-members.js';
+import { freePorts } from '../support/free-ports.js';
 import { runningProcesses, stopProcesses } from '../support/process.js';
 import { hangLimitMs } from '../support/run-settings.js';
 import { until } from '../support/until.js';
@@ -31,10 +33,12 @@ import {
   tokenOf,
   type CallMethod,
 } from '../support/users.js';
+import { RelayClients } from './relay-clients.js';
 
 const ttlSeconds = 4;
 const around = (...steps: string[]) => steps.flatMap((step) => [`before ${step}`, `after ${step}`]);
 const movePoints = around(
+  'claim',
   'begin',
   'changes',
   'leases',
@@ -54,15 +58,17 @@ const diesAt =
   (name: string): Fate =>
     name === point ? 'die' : undefined;
 
-for (const [version, program] of [
-  ['3.7', programOf('etcd', 'etcd')],
-  ['3.4', ['/usr/bin/etcd']],
+for (const [version, program, restorer] of [
+  ['3.7', programOf('etcd', 'etcd'), programOf('etcd', 'etcdutl')],
+  ['3.4', ['/usr/bin/etcd'], ['/usr/bin/etcdctl']],
 ] as const)
-  describe(`synod migrate --fence, beside etcd ${version}`, function () {
+  describe(`a move with a fence and its way back, beside etcd ${version}`, function () {
     this.timeout(10 * hangLimitMs);
     let directory: TemporaryDirectory;
     let authority: TestAuthority;
-    let tlsFlags: string[];
+    let clientTls: { ca: string; cert: string; key: string };
+    let serverFlags: string[];
+    let moved: RelayClients | undefined;
     let etcd: EtcdMembers;
     let synod: EtcdMembers;
     let atEtcd: CallMethod;
@@ -96,7 +102,13 @@ for (const [version, program] of [
     /** Returns the store that accepts writes. In etcd, it also leaves a new lease for the next step. */
     async function writable(): Promise<string> {
       const isSynod = await accepts(await atSynod());
-      const isEtcd = await accepts(atEtcd);
+      // A restored etcd does not know the token.
+      const isEtcd =
+        (await accepts(atEtcd)) ||
+        (await logIn().then(
+          () => accepts(atEtcd),
+          () => false,
+        ));
       expect(isSynod && isEtcd, 'both stores accept writes').to.equal(false);
       if (isEtcd) await atEtcd(LeaseService.leaseGrant, { ID: 0n, TTL: 9000n });
       return isSynod ? 'Synod' : isEtcd ? 'etcd' : 'neither';
@@ -124,25 +136,27 @@ for (const [version, program] of [
 
     function start(flags: readonly string[], login = ['--user', 'root']) {
       const points = mkdtempSync(join(directory.path, 'points-'));
-      const from = etcd.tlsAddresses.map((address) => `https://${address}`).join();
+      const isBack = flags[0] === 'back';
+      const side = isBack ? '--to' : '--from';
+      const urls = etcd.tlsAddresses.map((address) => `https://${address}`).join();
       const command = new RunningCommand(
         [
-          'migrate',
-          '--from',
-          from,
-          ...tlsFlags,
-          '--from-user',
-          'root',
+          isBack ? 'migrate-back' : 'migrate',
+          `${side}=${urls}`,
+          ...Object.entries({ ...clientTls, user: 'root' }).map(
+            ([name, value]) => `${side}-${name}=${value}`,
+          ),
           '--endpoints',
           synod.addresses.join(),
           ...login,
           '--timeout',
           '30s',
           '--json',
-          ...flags,
+          ...flags.slice(Number(isBack)),
         ],
         {
           SYNOD_FROM_PASSWORD: passwordOf('root'),
+          SYNOD_TO_PASSWORD: passwordOf('root'),
           SYNOD_PASSWORD: passwordOf('root'),
           NODE_OPTIONS: `--import=${new URL('stop-at-steps.js', import.meta.url).href}`,
           POINTS: points,
@@ -163,7 +177,7 @@ for (const [version, program] of [
           if (name === '') return;
           passed.push(name);
           // Synod is an ordinary empty store until the first import begins.
-          if (name !== 'before begin' && !name.endsWith('confirm')) await writable();
+          if (name !== 'before claim' && !name.endsWith('confirm')) await writable();
           const fate = await atPoint(name);
           if (fate === 'die') return command.stop();
           writeFileSync(join(points, 'next'), fate ?? '');
@@ -188,8 +202,10 @@ for (const [version, program] of [
       return started;
     }
 
-    async function expectNoLoss() {
-      const { kvs } = await (await atSynod())(KVService.range, range('written/', 'written0'));
+    async function expectNoLoss(final?: CallMethod) {
+      const call = final ?? (await atSynod());
+      await moved?.expectLinearizable(call);
+      const { kvs } = await call(KVService.range, range('written/', 'written0'));
       const present = new Set(kvs.map(({ key }) => key.toString()));
       expect(acknowledged.filter((key) => !present.has(key))).to.deep.equal([]);
       expect(acknowledged.length).to.be.above(10);
@@ -226,8 +242,8 @@ for (const [version, program] of [
       authority = new TestAuthority();
       const server = authority.issue('etcd', { ...forLoopback, usages: ['server', 'client'] }).identity;
       const client = authority.issue('operator', forClient).identity;
-      tlsFlags = ['--from-ca', authority.ca, '--from-cert', client.cert, '--from-key', client.key];
-      const flags = [
+      clientTls = { ca: authority.ca, cert: client.cert, key: client.key };
+      serverFlags = [
         `--cert-file=${server.cert}`,
         `--key-file=${server.key}`,
         `--trusted-ca-file=${authority.ca}`,
@@ -236,18 +252,26 @@ for (const [version, program] of [
         'etcd',
         join(directory.path, 'etcd'),
         3,
-        [...flags, '--client-cert-auth', '--bcrypt-cost=4'],
-        { program, hasTls: true },
+        [...serverFlags, '--client-cert-auth', '--bcrypt-cost=4'],
+        { program, restorer, hasTls: true },
       );
       await etcd.start();
       await callAt(etcd.address)(KVService.put, put('first', ''));
       await enableAuth(callAt(etcd.address));
     });
 
-    beforeEach(async () => {
-      synod = await etcdMembers('synod', mkdtempSync(join(directory.path, 'synod-')), 3, [
-        '--election-timeout=500',
-      ]);
+    beforeEach(async function () {
+      const hasRelays = !this.currentTest!.title.includes('without relays');
+      const relays = (await freePorts(3)).map((port) => `https://127.0.0.1:${port}`);
+      const relayFlags = (index: number) => [
+        ...serverFlags,
+        `--relay-listen=${relays[index]}`,
+        `--relay-to=https://${etcd.tlsAddresses[index]}`,
+      ];
+      const parent = mkdtempSync(join(directory.path, 'synod-'));
+      synod = await etcdMembers('synod', parent, 3, ['--election-timeout=500'], {
+        flagsOf: (index) => (hasRelays ? relayFlags(index) : []),
+      });
       const starting = [
         synod.start(),
         etcd.start([0, 1, 2].filter((index) => etcd.daemons[index]!.exit !== undefined)),
@@ -261,6 +285,11 @@ for (const [version, program] of [
           ),
       );
       await Promise.all(starting);
+      const passwordFile = join(parent, 'password');
+      writeFileSync(passwordFile, passwordOf('root'));
+      const login = { side: 'to', urls: relays.join(), ...clientTls, user: 'root', passwordFile } as const;
+      moved = hasRelays ? new RelayClients(await channelsToEtcd(login)) : undefined;
+      await moved?.allWrite();
       acknowledged = [];
       const { ID } = await atEtcd(LeaseService.leaseGrant, { ID: 0n, TTL: BigInt(ttlSeconds) });
       const client: typeof overlooked = {
@@ -282,7 +311,7 @@ for (const [version, program] of [
 
     afterEach(async () => {
       overlooked.isOver = true;
-      await overlooked.loop;
+      await Promise.all([overlooked.loop, moved?.stop()]);
       for (const child of runningProcesses()) if (!etcd.daemons.includes(child)) await child.stop();
     });
 
@@ -336,27 +365,33 @@ for (const [version, program] of [
       await expectNoLoss();
     });
 
-    it('finishes although a member of Synod is killed at every step, and every response is lost', async () => {
-      const killMember: AtPoint = async (name) => {
-        await synod.start([0, 1, 2].filter((index) => synod.daemons[index]!.exit !== undefined));
-        await synod.daemons[await synod.leader()]!.stop();
-        return name.startsWith('after') ? 'lose' : undefined;
-      };
-      await run('--fence', 'SIGKILL', diesAt('after raise'));
-      expect((await run('--abort', 0, killMember)).passed).to.deep.equal(abortPoints);
-      expect(await writable()).to.equal('etcd');
-      const { command, passed } = await open(killMember);
-      expect(passed).to.deep.equal(movePoints);
-      await synod.stop();
-      await synod.start();
-      await expectOneHolder(() =>
-        run('--confirm', 0, (name) => (name === 'after confirm' ? 'lose' : undefined)),
-      );
-      const { exit, stdout } = await command.exited;
-      expect(exit, command.output).to.equal(0);
-      expect(JSON.parse(stdout)).to.have.all.keys('revision', 'keys', 'leases', 'users', 'changeoverMs');
-      await expectNoLoss();
-    });
+    /** A fence needs every relay, so a member that has one starts again at once. */
+    const killMember: AtPoint = async (name) => {
+      const restart = () =>
+        synod.start([0, 1, 2].filter((index) => synod.daemons[index]!.exit !== undefined));
+      await restart();
+      await synod.daemons[await synod.leader()]!.stop();
+      if (moved !== undefined) await restart();
+      return name.startsWith('after') ? 'lose' : undefined;
+    };
+
+    for (const variant of ['with relays', 'without relays'])
+      it(`finishes although a member of Synod is killed at every step, and every response is lost, ${variant}`, async () => {
+        await run('--fence', 'SIGKILL', diesAt('after raise'));
+        expect((await run('--abort', 0, killMember)).passed).to.deep.equal(abortPoints);
+        expect(await writable()).to.equal('etcd');
+        const { command, passed } = await open(killMember);
+        expect(passed).to.deep.equal(movePoints);
+        await synod.stop();
+        await synod.start();
+        await expectOneHolder(() =>
+          run('--confirm', 0, (name) => (name === 'after confirm' ? 'lose' : undefined)),
+        );
+        const { exit, stdout } = await command.exited;
+        expect(exit, command.output).to.equal(0);
+        expect(JSON.parse(stdout)).to.have.all.keys('revision', 'keys', 'leases', 'users', 'changeoverMs');
+        await expectNoLoss();
+      });
 
     it('leaves etcd in service after a refusal or a failure, and reports what an operator has caused', async () => {
       const anonymous = await start(['--fence'], []).command.exited;
@@ -414,5 +449,121 @@ for (const [version, program] of [
       await run('--confirm', 0);
       const { exit, stdout } = await command.exited;
       expect([exit, stdout.includes('etcd has accepted writes')]).to.deep.equal([3, true]);
+    });
+
+    it('stays closed while a relay that may pass clients on does not respond', async () => {
+      const member = synod.daemons[2]!;
+      const hangsAt =
+        (point: string): AtPoint =>
+        (name) => {
+          if (name === point) member.kill('SIGSTOP');
+          return undefined;
+        };
+      const { stdout } = await run('--fence --timeout 4s', 3, hangsAt('before fence'));
+      expect(stdout).to.match(/replica \d of Synod may relay.*Synod stays closed/);
+      expect([await writable(), await alarms()]).to.deep.equal(['etcd', []]);
+      const refused = await run('--fence --timeout 4s', 3);
+      expect(refused.passed).not.to.include('before fence');
+      member.kill('SIGCONT');
+      expect((await run('--json', 3)).stdout).to.include('run the command with --fence');
+      await moved!.allWrite();
+      await open();
+      await expectNoLoss();
+    });
+
+    describe('from Synod', () => {
+      let file: string;
+      let back: string;
+      /** A fenced etcd is not healthy, so its start ends only with the handover. */
+      const startFenced = (indexes?: number[]) => void etcd.start(indexes).catch(() => undefined);
+
+      async function restoreEtcd() {
+        await etcd.stop();
+        rmSync(join(directory.path, 'etcd'), { recursive: true });
+        await etcd.restore(file);
+      }
+      async function freeze(atPoint?: AtPoint) {
+        const started = start(back.split(' '));
+        await started.drive(atPoint, /Synod is frozen/);
+        expect(started.command.exit, started.command.output).to.equal(undefined);
+        expect(await writable()).to.equal('neither');
+        return started;
+      }
+
+      beforeEach(async () => {
+        file = join(mkdtempSync(join(directory.path, 'back-')), 'back.db');
+        back = `back --snapshot ${file}`;
+        const { command } = await open();
+        expect((await run(back, 3)).stdout).to.include('--confirm');
+        await etcd.stop();
+        await run('--confirm', 0);
+        await command.exited;
+        await moved!.allWrite();
+      });
+
+      it('returns after the command was killed at every step of a return and of its abort', async () => {
+        expect(JSON.parse((await run('back --dry-run', 0)).stdout)).to.include.keys(
+          'keys',
+          'saveMs',
+          'compareMs',
+        );
+        expect((await run('back --snapshot /missing/back.db', 3)).stdout).to.include('Synod is not frozen');
+        expect(await writable()).to.equal('Synod');
+        for (const point of around('thaw')) {
+          for (const earlier of around('freeze')) await run(back, 'SIGKILL', diesAt(earlier));
+          await run('back --abort', 'SIGKILL', diesAt(point));
+          await run('back --abort', 0);
+          expect(await writable()).to.equal('Synod');
+        }
+
+        // An etcd from the snapshot of an aborted attempt never accepts writes.
+        await (await freeze()).command.stop();
+        await restoreEtcd();
+        await run('back --abort', 0);
+        expect((await run(back, 3)).stdout).to.include('already exists');
+        rmSync(file);
+        const waiting = await freeze();
+        startFenced();
+        await waiting.command.printed('stderr', /was not restored from this snapshot/);
+        expect(await writable()).to.equal('neither');
+        await waiting.command.stop();
+
+        await restoreEtcd();
+        startFenced();
+        await run(back, 'SIGKILL', diesAt('before handOver'));
+        expect((await run('back --abort', 3)).stdout).to.include('stop it first');
+        for (const point of ['after handOver', ...around('clear')]) await run(back, 'SIGKILL', diesAt(point));
+        await run(back, 0);
+        expect((await run('back --abort', 3)).stdout).to.include('too late');
+        expect(await writable()).to.equal('etcd');
+        await expectNoLoss(atEtcd);
+      });
+
+      it('returns although a member of Synod is killed at every step, and keeps a lease beyond its time to live', async () => {
+        const grant = async (name: string) => {
+          if (name !== 'before freeze') return;
+          const fresh = await atSynod();
+          await fresh(LeaseService.leaseGrant, { ID: 0xbacn, TTL: 12n });
+          await fresh(KVService.put, put('leased', '', { lease: 0xbacn }));
+        };
+        const { command, passed, drive } = await freeze(async (name) => {
+          const fate = await killMember(name);
+          await grant(name);
+          return fate;
+        });
+        await restoreEtcd();
+        startFenced([0, 1]);
+        await sleep(16_000);
+        expect([await writable(), existsSync(file)]).to.deep.equal(['neither', true]);
+        startFenced([2]);
+        await drive(async (name) => (name.endsWith('handOver') ? killMember(name) : undefined));
+        expect(command.exit, command.output).to.equal(0);
+        expect(passed).to.deep.equal(around('freeze', 'handOver', 'clear'));
+        expect(await writable()).to.equal('etcd');
+        expect((await atEtcd(LeaseService.leaseTimeToLive, { ID: 0xbacn, keys: false })).TTL > 0n).to.equal(
+          true,
+        );
+        await expectNoLoss(atEtcd);
+      });
     });
   });

@@ -150,7 +150,7 @@ describe('synod migrate', () => {
 
   itWhenExhaustive('pings etcd so rarely that a call can wait without a response', async () => {
     await start(1);
-    const [channel] = await channelsToEtcd({ from: etcd.address, endpoints: [] });
+    const [channel] = await channelsToEtcd({ side: 'from', urls: etcd.address });
     const silent = duplexCall(channel!, WatchService.watch, [], new Metadata(), AbortSignal.timeout(4000));
     const { code } = await rejection(silent.next(), CallError).finally(() => channel!.close());
     expect(code).to.equal('CANCELLED');
@@ -163,21 +163,17 @@ describe('synod migrate', () => {
         await callAt(address)(KVService.put, put(`k${index}`, 'v'.repeat(1e6)));
       await callAt(address)(KVService.put, put('last', address));
     }
-    const open = ({ address }: EtcdMembers) =>
-      new Endpoints(
-        address,
-        [openQuietChannel(parseAddress(address))],
-        hangLimitMs,
-        new AbortController().signal,
-      );
-    const both = [open(etcd), open(synod)] as const;
+    const channels = [etcd, synod].map(({ address }) => openQuietChannel(parseAddress(address)));
+    const open = (index: number) =>
+      new Endpoints('cluster', [channels[index]!], hangLimitMs, new AbortController().signal);
+    const both = [open(0), open(1)] as const;
     try {
       expect(await compareKeys(...both, 15)).to.equal(14);
       expect((await rejection(compareKeys(...both, 16), MigrationError)).message).to.include(
         'differ at the key "last"',
       );
     } finally {
-      for (const each of both) each.close();
+      for (const channel of channels) channel.close();
     }
     for (const { exit, stdout } of await Promise.all([migrate().exited, migrate('--dry-run').exited])) {
       expect(stdout).to.include('Synod is not empty');

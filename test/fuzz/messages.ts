@@ -66,6 +66,8 @@ export class MessageWriter {
     const chosen = type.oneofs.map(({ fields }) => fields[this.random.below(fields.length)]);
     for (const field of type.fields) {
       if (field.oneof !== undefined && !chosen.includes(field)) continue;
+      // A valid freeze would close the cluster to the checks.
+      if (field.name === 'freeze') continue;
       const count = this.#countOf(field, depth);
       for (let index = 0; index < count; index += 1) this.#field(writer, field, depth);
     }

@@ -9,6 +9,7 @@ import { ImportServiceService } from '../../gen/synod/admin/v1/admin.js';
 import { peerAddressOf } from '../../src/server/addresses.js';
 import { initialAuth } from '../../src/state/auth/auth.js';
 import { importStepToWire } from '../../src/state/codec/administration-wire.js';
+import type { ImportAction } from '../../src/state/import-steps.js';
 import { EtcdClient, failure, put, range } from '../api/etcd/etcd-client.js';
 import { killCommands, runCommand, RunningCommand } from '../processes/command.js';
 import { freePorts } from '../support/free-ports.js';
@@ -170,13 +171,8 @@ describe('The shipped alerts, with Prometheus and real causes', function () {
     return { clusters: [members], cause: () => synod(members[0], 'member remove 3') };
   });
 
-  fires(['LeasesHeld'], 'a migration with a fence has opened the cluster', async () => {
+  const importing = (actions: readonly ImportAction[]) => async () => {
     const members = await startCluster(1);
-    const actions = [
-      { kind: 'begin', compactRevision: 0 },
-      { kind: 'fence', sourceClusterId: '1', alarmId: '2' },
-      { kind: 'finish', auth: initialAuth },
-    ] as const;
     const cause = async () => {
       for (const [index, action] of actions.entries()) {
         const step = importStepToWire({ kind: 'import', run: 'run', number: index + 1, action });
@@ -184,7 +180,33 @@ describe('The shipped alerts, with Prometheus and real causes', function () {
       }
     };
     return { clusters: [members], cause };
-  });
+  };
+
+  fires(
+    ['LeasesHeld'],
+    'a migration with a fence has opened the cluster',
+    importing([
+      { kind: 'begin', compactRevision: 0 },
+      { kind: 'fence', sourceClusterId: '1', alarmId: '2' },
+      { kind: 'finish', auth: initialAuth },
+    ]),
+  );
+
+  fires(
+    ['TrialStalled', 'TrialMismatch'],
+    'a trial has found a difference, and stopped',
+    importing([
+      {
+        kind: 'claim',
+        sourceClusterId: '1',
+        isMove: false,
+        isRestricted: false,
+        isTrusted: false,
+        hasMismatch: true,
+      },
+      { kind: 'report', isRestricted: false, contact: { timeMs: 1, lagRevisions: 0 } },
+    ]),
+  );
 
   fires(['NotServing', 'ReplicaNotServing'], 'the majority is lost', async () => {
     const members = await startCluster(2);

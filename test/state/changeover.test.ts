@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import { mapCommand } from '../../src/replica/shards/local-group.js';
+import { replicaId } from '../../src/replicated-log/ids.js';
 import { initialAuth } from '../../src/state/auth/auth.js';
 import { ChangeoverPhase } from '../../src/state/changeover.js';
 import { encodeCommand } from '../../src/state/codec/command.js';
@@ -45,7 +46,130 @@ describe('a changeover in the replicated state', () => {
     return driven.state.versions!.leases.get(id) === undefined;
   }
 
+  const size = () => driven.state.store.size;
+
   beforeEach(() => (driven = new DrivenState()));
+
+  describe('of a trial', () => {
+    const trial = {
+      sourceClusterId: '5',
+      isMove: false,
+      isRestricted: false,
+      isTrusted: false,
+      hasMismatch: false,
+    };
+    const claim = (change: Partial<typeof trial> = {}) => ({ kind: 'claim', ...trial, ...change }) as const;
+    const rewrite = (modRevision: number) => ({ ...lock, modRevision, version: modRevision - 1 });
+
+    it('continues at the last whole revision, without the leases of the former run', () => {
+      steps([claim(), ...copying, { kind: 'changes', changes: [rewrite(3)], isComplete: false }]);
+      expect(step({ kind: 'compact', revision: 2 })).to.include('ahead of the copy');
+      expect(step(claim(), 'second', 2)).to.equal(undefined);
+      expect(step(copying[2]!)).to.equal('another import has begun');
+      expect([size(), driven.state.versions!.leases.size]).to.deep.equal([1, 0]);
+      steps(
+        [
+          { kind: 'changes', changes: [rewrite(3), rewrite(4)], isComplete: true },
+          { kind: 'compact', revision: 4 },
+        ],
+        'second',
+      );
+      expect(driven.state.versions).to.include({ revision: 4, compactRevision: 4 });
+      expect(driven.state.administration.source).to.include({ imports: 1, mismatches: 0 });
+    });
+
+    it('passes a copy on only to a run that may read it, and that names its source', () => {
+      const kept = (first: Partial<typeof trial>, second: Partial<typeof trial>, run = 'second') => {
+        driven = new DrivenState();
+        steps([claim(first), ...copying]);
+        steps([claim(second)], run);
+        return size() === 1;
+      };
+      const restricted = { isRestricted: true };
+      expect([
+        kept({}, {}),
+        kept(restricted, { isTrusted: true }),
+        kept(restricted, {}, 'first'),
+      ]).not.to.include(false);
+      expect([
+        kept(restricted, {}),
+        kept({}, { sourceClusterId: '6' }),
+        kept({}, { hasMismatch: true }),
+      ]).not.to.include(true);
+      expect(driven.state.administration.source!.mismatches).to.equal(1);
+    });
+
+    it('yields to a move until that is aborted, and revives no run by a late claim', () => {
+      steps([claim({ isMove: true }), ...copying]);
+      expect(step(claim(), 'second')).to.equal('another import has begun');
+      steps([fence('11')]);
+      expect(step(claim({ isMove: true }), 'second')).to.equal('another import has fenced its source');
+      steps([abort('11')]);
+      expect(step(claim({ isMove: true }), 'first', 1)).to.equal('another import has begun');
+      steps([claim()], 'second');
+      expect(size()).to.equal(1);
+    });
+  });
+
+  it('opens only after each relay has closed for this fence, or its replica was removed', () => {
+    const members = [1, 2].map((id) => ({ id: replicaId(id), address: `host:${id}` }));
+    driven.state = new KeyValueStateMachine({ sessionParameters: defaultSessionParameters, members });
+    const open = (id: number) => ({ kind: 'open-relay', replicaId: id }) as const;
+    const close = (id: number, alarmId: string) => ({ kind: 'close-relay', replicaId: id, alarmId }) as const;
+    steps([open(1), open(2), open(3)], 'relay');
+    expect(isOpen()).to.equal(false);
+    steps(copying);
+    expect(step(finish)).to.include('may still relay');
+    steps([fence('11'), close(1, '11'), abort('11'), open(1), close(1, '11')]);
+    steps([...copying, fence('12'), close(1, '11'), close(2, '12')], 'second');
+    expect(step(open(2))).to.equal('another import has fenced its source');
+    expect(step(finish, 'second')).to.equal('replica 1 may still relay its clients to etcd');
+    steps([close(1, '12'), finish], 'second');
+    expect(step(open(1))).to.equal('the cluster is not empty');
+  });
+
+  describe('back to etcd', () => {
+    const freeze = (alarmId: string) => ({ kind: 'freeze', alarmId }) as const;
+    const thaw = (alarmId: string) => ({ kind: 'thaw', alarmId }) as const;
+    const handOver = (alarmId: string, successorClusterId = '5') =>
+      ({ kind: 'hand-over', alarmId, successorClusterId }) as const;
+    const frozen = () => driven.state.administration.freeze;
+
+    it('rejects the writes that are on their way, and holds the leases until a thaw renews them', () => {
+      driven.run({ kind: 'grant-lease', id: '7', ttlSeconds: 5 });
+      const before = renewalOf('7');
+      steps([freeze('21')]);
+      const late = Buffer.concat([
+        encodeIssuer({ fence: 0, user: '' }),
+        encodeCommand({ kind: 'renew-leases', ids: ['7'] }),
+      ]);
+      expect(driven.apply(late)).not.to.have.property('ids');
+      expect(expires('7')).to.equal(false);
+      for (const action of [begin, abort(), confirm]) expect(step(action)).to.equal('the cluster is frozen');
+      steps([thaw('21')]);
+      expect([expires('7', before), expires('7')]).to.deep.equal([false, true]);
+    });
+
+    it('is decided by the first of thaw and handover, whatever arrives late', () => {
+      steps([freeze('21'), thaw('21')]);
+      expect(step(freeze('21'), 'first', 1)).to.include('another command');
+      expect(step(handOver('21'))).to.equal('the cluster was thawed');
+      steps([freeze('22'), freeze('23'), thaw('21')], 'second');
+      expect(frozen()).to.include({ alarmId: '22' });
+      steps([handOver('22'), handOver('22')]);
+      for (const action of [thaw('22'), freeze('24'), handOver('22', '6')])
+        expect(step(action)).to.include('handed over');
+      driven.state.beginCluster();
+      expect(frozen()).to.equal(undefined);
+    });
+
+    it('is refused during an import, and during the hold after it', () => {
+      steps([...copying, fence('11')]);
+      expect(step(freeze('21'))).to.include('closed until');
+      steps([finish]);
+      expect(step(freeze('21'))).to.include('--confirm');
+    });
+  });
 
   it('is decided by the first of finish and abort, in every order of late and repeated steps', () => {
     const late = {
@@ -68,10 +192,9 @@ describe('a changeover in the replicated state', () => {
         if (expected === ChangeoverPhase.FENCING && name.startsWith('finish'))
           expected = ChangeoverPhase.HOLDING;
         if (expected === ChangeoverPhase.FENCING && /this|any/.test(name)) expected = ChangeoverPhase.ABORTED;
-        expect([phase(), isOpen(), driven.state.store.size], order.join()).to.deep.equal([
+        expect([phase(), isOpen()], order.join()).to.deep.equal([
           expected,
           expected === ChangeoverPhase.HOLDING,
-          Number(expected !== ChangeoverPhase.ABORTED),
         ]);
       }
     }
@@ -112,11 +235,7 @@ describe('a changeover in the replicated state', () => {
     expect(isOpen()).to.equal(true);
     steps([...copying, abort()]);
     expect(step(fence('11'))).to.equal('the import was aborted');
-    expect([isOpen(), driven.state.store.size, driven.state.versions!.leases.size]).to.deep.equal([
-      false,
-      0,
-      0,
-    ]);
+    expect([isOpen(), driven.state.store.size]).to.deep.equal([false, 1]);
 
     driven = new DrivenState();
     driven.run(transaction(putting('precious')));

@@ -10,6 +10,7 @@ import { replicaId, incarnation } from '../../src/replicated-log/ids.js';
 import { encodeCommand } from '../../src/state/codec/command.js';
 import { withBatchSession } from '../../src/state/codec/encoded-write.js';
 import { encodeIssuer } from '../../src/state/codec/issuer.js';
+import type { ImportAction } from '../../src/state/import-steps.js';
 import type { KeyValueStateMachine } from '../../src/state/machine.js';
 import type { Transaction, TransactionOperation } from '../../src/state/mvcc/transaction.js';
 import { clientId, type Session, type Command, type SessionOperation } from '../../src/state/operation.js';
@@ -161,10 +162,30 @@ export class RandomLog {
       : ({ kind: 'begin', compactRevision: 0 } as const);
     const fence = { kind: 'fence', sourceClusterId: '1', alarmId: '2' } as const;
     const action = this.state.version.hasChangeovers
-      ? this.#pick(usual, usual, administration.isImporting ? fence : { kind: 'confirm' as const }, {
-          kind: 'abort',
-          alarmId: '2',
-        })
+      ? this.#pick(
+          usual,
+          usual,
+          administration.isImporting ? fence : { kind: 'confirm' as const },
+          {
+            kind: 'abort',
+            alarmId: '2',
+          },
+          this.#pick<ImportAction>(
+            {
+              kind: 'claim',
+              sourceClusterId: '1',
+              isMove: true,
+              isRestricted: false,
+              isTrusted: false,
+              hasMismatch: false,
+            },
+            { kind: 'report', isRestricted: true, proof: { revision: 1, timeMs: 5 } },
+            { kind: 'compact', revision: 1 },
+            { kind: 'freeze', alarmId: '3' },
+            { kind: 'thaw', alarmId: '3' },
+            { kind: 'thaw', alarmId: '3' },
+          ),
+        )
       : usual;
     return this.#pick(
       { kind: 'get', key: this.#pick('a', 'b') },

@@ -26,7 +26,7 @@ const recorded: Record<number, string> = {
   13: 'bb660013bd66ae70',
   14: 'b26e1e3135cd014f',
   15: 'ced336bf7ff60972',
-  16: '4badddd0d96eeba3',
+  16: '48b4e86e77d028b5',
 };
 
 const inKeyOrder = (_: string, value: unknown) =>

@@ -61,6 +61,7 @@ export class RequestWriter {
     lease: () => this.data.leaseCount + 1 + this.random.below(3),
     // A real id would remove a replica or a group, as requested.
     unknownId: () => 2 ** 30 + this.random.below(1000),
+    noId: () => 0,
     longTimeMs: () => pick(this.random, [3_600_000, 2 ** 31, 2 ** 32 - 1]),
     peerAddress: () => this.vacantAddress,
     peerUrl: () => `http://${this.vacantAddress}`,

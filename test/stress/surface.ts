@@ -23,6 +23,7 @@ export type Kind =
   | 'revision'
   | 'lease'
   | 'unknownId'
+  | 'noId'
   | 'longTimeMs'
   | 'peerAddress'
   | 'peerUrl';
@@ -214,7 +215,28 @@ export const fieldKinds: Readonly<Record<string, Readonly<Record<string, Kind>>>
     fence: 'any',
     abort: 'any',
     confirm: 'any',
+    claim: 'any',
+    compact: 'revision',
+    report: 'any',
+    open_relay: 'number',
+    close_relay: 'any',
+    // A valid freeze would close the cluster to all other features.
+    freeze: 'noId',
+    thaw: 'unknownId',
+    hand_over: 'any',
   },
+  'synod.admin.v1.ImportClaim': {
+    source_cluster_id: 'unknownId',
+    is_move: 'any',
+    is_restricted: 'any',
+    is_trusted: 'any',
+    has_mismatch: 'any',
+  },
+  'synod.admin.v1.ImportReport': { is_restricted: 'any', contact: 'any', proof: 'any' },
+  'synod.admin.v1.Contact': { time_ms: 'number', lag_revisions: 'number' },
+  'synod.admin.v1.Proof': { time_ms: 'number', revision: 'revision' },
+  'synod.admin.v1.ClosedRelay': { replica_id: 'number', alarm_id: 'unknownId' },
+  'synod.admin.v1.Freeze': { alarm_id: 'unknownId', successor_cluster_id: 'unknownId' },
   'synod.admin.v1.ImportFence': { source_cluster_id: 'unknownId', alarm_id: 'unknownId' },
   'synod.admin.v1.ImportAbort': { alarm_id: 'unknownId' },
   'synod.admin.v1.ImportedChanges': { changes: 'any', is_complete: 'any' },

@@ -28,7 +28,14 @@ export async function etcdMembers(
   {
     program = programOf(product, 'etcd'),
     hasTls = false,
-  }: { program?: readonly string[]; hasTls?: boolean } = {},
+    restorer = programOf(product, 'etcdutl'),
+    flagsOf = () => [],
+  }: {
+    program?: readonly string[];
+    hasTls?: boolean;
+    restorer?: readonly string[];
+    flagsOf?: (index: number) => readonly string[];
+  } = {},
 ) {
   const all = (await freePorts((hasTls ? 3 : 2) * count)).map((port) => `127.0.0.1:${port}`);
   /** Second client addresses, for which the flags name the certificates. */
@@ -61,25 +68,25 @@ export async function etcdMembers(
       ...urls,
       `--listen-peer-urls=${peers[index]}`,
       ...flags,
+      ...flagsOf(index),
     ]);
     daemons[index] = daemon;
     return daemon.until(`${product} serves`, async () => (await page(index, '/health')).includes('"true"'));
   };
   return {
-    ...{ addresses, tlsAddresses, peers, daemons, directoryOf, page, address: addresses[0]! },
+    addresses,
+    tlsAddresses,
+    peers,
+    daemons,
+    directoryOf,
+    page,
+    address: addresses[0]!,
     start: (started = indexes) => Promise.all(started.map(startOne)),
     stop: (signal?: NodeJS.Signals) => Promise.all(daemons.map((daemon) => daemon.stop(signal))),
     restore: (file: string, ...more: string[]) =>
       Promise.all(
         indexes.map((index) =>
-          runProgram([
-            ...programOf(product, 'etcdutl'),
-            'snapshot',
-            'restore',
-            file,
-            ...identity(index),
-            ...more,
-          ]),
+          runProgram([...restorer, 'snapshot', 'restore', file, ...identity(index), ...more]),
         ),
       ),
     leader: () =>

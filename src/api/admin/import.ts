@@ -1,16 +1,56 @@
-import { ImportServiceService as service } from '../../../gen/synod/admin/v1/admin.js';
+import { ImportServiceService as service, type ApplyResponse } from '../../../gen/synod/admin/v1/admin.js';
 import { invalidArgument } from '../../replica/call-errors.js';
+import type { ServiceBackend } from '../../replica/service-backend.js';
 import { CallError } from '../../rpc/call-error.js';
 import { parseField } from '../../rpc/decoding.js';
+import { openRelays } from '../../state/changeover.js';
 import { importStepFromWire } from '../../state/codec/administration-wire.js';
-import { canBeginImport, importStepProblem, isChangeoverStep } from '../../state/import-steps.js';
+import {
+  canBeginImport,
+  copiedRevision,
+  importStepProblem,
+  isChangeoverStep,
+  type ImportStep,
+} from '../../state/import-steps.js';
 import { checkAdministration } from '../call/availability.js';
-import { barrier, frontendFor, type CalledReplica } from '../call/call.js';
+import { barrier, frontendFor, type Call } from '../call/call.js';
 import { notUpgraded } from '../etcd/errors.js';
 import { unary, type Method } from '../method.js';
 
+/** Returns the step as it enters the log. @throws CallError */
+function admitted(step: ImportStep, call: Call): ImportStep {
+  const { action } = step;
+  const isOfRelay = action.kind === 'open-relay' || action.kind === 'close-relay';
+  const invalid = isOfRelay ? 'only a replica can report on its relay' : importStepProblem(step);
+  if (invalid !== undefined) throw invalidArgument('BAD_REQUEST', invalid);
+  const isTrusted = call.access?.file !== undefined;
+  return action.kind === 'claim' ? { ...step, action: { ...action, isTrusted } } : step;
+}
+
+function stateOf(replica: ServiceBackend, call: Call): ApplyResponse {
+  const view = replica.view();
+  const { administration } = view;
+  const relays = openRelays(administration, replica.membership ?? { replicas: [] });
+  const peers = relays.length === 0 ? [] : replica.status().peers;
+  return {
+    lastStep: administration.importStep,
+    canBegin: canBeginImport(administration, view),
+    canFence: view.hasChangeovers,
+    changeover: administration.changeover,
+    source: administration.source,
+    copiedRevision: copiedRevision(administration, view) ?? 0,
+    compactRevision: view.compactRevision,
+    relays,
+    silentRelays: relays.filter((relay) => !peers.some(({ id, inContact }) => id === relay && inContact)),
+    freeze: administration.freeze,
+    hasShards: administration.sharding !== undefined,
+    hasAccessFile: call.access?.file !== undefined,
+    quotaCount: administration.quotas?.entries.length ?? 0,
+  };
+}
+
 /** The method of `ImportService`. */
-export const importMethod = (replica: CalledReplica): Method =>
+export const importMethod = (replica: ServiceBackend): Method =>
   unary(service.apply, { permission: 'admin', waitsForLeader: true }, async ({ step: message }, context) => {
     const call = { ...context, waitsForLeader: context.clusterId === undefined };
     const step = message && parseField(() => importStepFromWire(message));
@@ -19,20 +59,11 @@ export const importMethod = (replica: CalledReplica): Method =>
       await barrier(call, replica);
     checkAdministration(replica, 'data cannot be imported');
     if (needsChangeovers && !replica.view().hasChangeovers) throw notUpgraded('etcd cannot be fenced');
-    const invalid = step && importStepProblem(step);
-    if (invalid !== undefined) throw invalidArgument('BAD_REQUEST', invalid);
-    const result = step && (await frontendFor(call, replica).propose(step, call));
+    const result = step && (await frontendFor(call, replica).propose(admitted(step, call), call));
     if (result !== undefined && result.kind !== 'administered')
       throw new Error(`import returned ${result.kind}`);
     const problem = result?.problem;
     if (problem !== undefined)
       throw new CallError({ code: 'FAILED_PRECONDITION', reason: 'BAD_REQUEST', message: problem });
-    const view = replica.view();
-    const { administration } = view;
-    return {
-      lastStep: administration.importStep,
-      canBegin: canBeginImport(administration, view),
-      canFence: view.hasChangeovers,
-      changeover: administration.changeover,
-    };
+    return stateOf(replica, call);
   });

@@ -14,6 +14,7 @@ import { parseField } from '../../rpc/decoding.js';
 import { everyKey } from '../../state/mvcc/key-range.js';
 import { rightsOf } from '../call/call.js';
 import type { Traits } from '../call/context.js';
+import { checkCopyAccess } from '../call/permissions.js';
 import { responseStream, unary, type Method } from '../method.js';
 import type { BackupTurns } from './backup-turns.js';
 
@@ -24,7 +25,7 @@ const checkedIds = (ids: readonly number[]): ReplicaId[] =>
 
 /** The methods of `SnapshotService` and `MembersService`. */
 export function adminMethods(
-  replica: Pick<ServiceBackend, 'save' | 'memberOperations'>,
+  replica: Pick<ServiceBackend, 'save' | 'memberOperations' | 'administration'>,
   backups?: BackupTurns,
 ): Method[] {
   const operations = (): NonNullable<ServiceBackend['memberOperations']> => {
@@ -42,8 +43,11 @@ export function adminMethods(
       { ...forAdmins, recheck: 'before-response' },
       async function* (_request, call) {
         const chunks = replica.save(call.signal);
-        for await (const { through, chunk } of backups?.run(chunks, call) ?? chunks)
+        for await (const { through, chunk } of backups?.run(chunks, call) ?? chunks) {
+          // The chunks are no newer than this state.
+          checkCopyAccess(call, replica.administration);
           yield { through, chunk: chunkToWire(chunk) };
+        }
       },
     ),
     unary(members.change, forAdmins, async ({ add, remove, returnWhenAccepted }, { signal }) => {

@@ -1,4 +1,5 @@
 import { CallError } from '../../rpc/call-error.js';
+import { closureOf, type Administration } from '../../state/administration.js';
 
 /** An error that reaches the client as it is, whichever API it has called. */
 export class FinalError extends CallError {}
@@ -15,9 +16,9 @@ export const noLeaderText = 'etcdserver: no leader';
 export const noLeader = (): CallError =>
   new FinalError({ code: 'UNAVAILABLE', reason: 'NOT_PROPOSED', message: noLeaderText });
 
-export const closedForImport = (): CallError =>
+export const closedToClients = (administration: Administration): CallError =>
   new CallError({
     code: 'UNAVAILABLE',
     reason: 'NOT_AVAILABLE',
-    message: 'the cluster is closed to clients until `synod migrate` completes',
+    message: `the cluster is ${closureOf(administration)}`,
   });

@@ -1,6 +1,7 @@
 import { rangeCost } from '../../replica/queue/cost.js';
 import type { Proposal } from '../../replica/service-backend.js';
 import { CallError } from '../../rpc/call-error.js';
+import { isClosed } from '../../state/administration.js';
 import type { EncodedStoreOperation, EncodedWrite } from '../../state/codec/encoded-write.js';
 import { encodeIssuer } from '../../state/codec/issuer.js';
 import type { Session } from '../../state/operation.js';
@@ -8,7 +9,7 @@ import { noOwner, ownerField, type Owner } from '../../state/owner.js';
 import { StoreRefused, type ReadView } from '../../state/read-view.js';
 import { routeAfterBarrier, routeAfterError } from '../shards/route.js';
 import { frontendFor } from './call.js';
-import { closedForImport } from './errors.js';
+import { closedToClients } from './errors.js';
 import { ownerOfCall } from '../access/owner.js';
 import { checkAgain, confirmRights } from './permissions.js';
 import { onlyKeyOf, type Attempt } from './task.js';
@@ -92,7 +93,8 @@ function proposalOf<Response>(
   session: Session | undefined,
 ): Proposal {
   // Even the client that runs the import may only read.
-  if (tasks.replica.administration.isImporting) throw closedForImport();
+  const { administration } = tasks.replica;
+  if (isClosed(administration)) throw closedToClients(administration);
   const { requestId } = call;
   const operation = task.kind === 'change' ? task.operation : undefined;
   const name = user?.stored?.name ?? '';

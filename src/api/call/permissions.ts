@@ -1,19 +1,20 @@
+import { CallError } from '../../rpc/call-error.js';
 import { importKey } from '../../rpc/metadata.js';
 import { atOnce } from '../../runtime/time-slices.js';
-import { leasesOf, type Administration } from '../../state/administration.js';
+import { isClosed, leasesOf, type Administration } from '../../state/administration.js';
 import { everyKey } from '../../state/mvcc/key-range.js';
 import type { LeaseId } from '../../state/mvcc/version.js';
 import type { User } from '../access/policy.js';
 import type { KeysOfLease, Rights } from '../access/rights.js';
 import { barrier, rightsOf, type Call, type CalledReplica } from './call.js';
-import { closedForImport, GroupUnavailable } from './errors.js';
+import { closedToClients, GroupUnavailable } from './errors.js';
 import { checkUnreservedId } from './session-request-id.js';
 import type { Attempt, OtherGroups, Task, TaskStep } from './task.js';
 
 /**
  * Checks the keys and leases of a task against the local state, which can be behind (R23). A denial is therefore final only after a
  * barrier. A permission holds only for the fence of that state: the attempt records it, a write takes it into the log, and a read is
- * checked again if it has risen. An import closes the store to clients by the same fence.
+ * checked again if it has risen. An import and a freeze close the store to clients by the same fence.
  */
 
 export function checkPermissions(next: TaskStep): TaskStep {
@@ -60,14 +61,28 @@ export async function confirmRights(
 }
 
 /** A client must not take the part of the keys that is imported so far for all of them. */
-export const isClosedTo = (call: Call, { isImporting, importRun }: Administration): boolean =>
-  isImporting && call.metadata.get(importKey) !== importRun;
+export const isClosedTo = (call: Call, administration: Administration): boolean =>
+  isClosed(administration) &&
+  (administration.importRun === '' || call.metadata.get(importKey) !== administration.importRun);
+
+/** An unfinished import has no users yet, so only an access file can decide who sees the data of a source that has them. @throws CallError */
+export function checkCopyAccess(call: Call, { source }: Administration): void {
+  if (source === undefined) return;
+  rightsOf(call)?.checkMethod(call.method.path, 'admin');
+  if (!source.isRestricted || call.access?.file !== undefined) return;
+  throw new CallError({
+    code: 'PERMISSION_DENIED',
+    reason: 'ACCESS_DENIED',
+    message:
+      'etcd restricts access to this data; only an administrator of an access file can inspect its copy',
+  });
+}
 
 const dependsOnLog = (call: Call): boolean => call.access?.dependsOnLog(call) === true;
 
 function permit<Response>(attempt: Attempt<Response>): void {
   const { administration } = attempt.tasks.replica;
-  if (isClosedTo(attempt.call, administration)) throw closedForImport();
+  if (isClosedTo(attempt.call, administration)) throw closedToClients(administration);
   const rights = rightsOf(attempt.call);
   attempt.user = rights && checkTask(rights, attempt);
   if (attempt.user !== undefined) attempt.call.user = attempt.user.name;

@@ -1,6 +1,7 @@
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import type { Clock } from '../../runtime/clock.js';
+import { isClosed } from '../../state/administration.js';
 import { laneCount } from '../../state/mvcc/lanes.js';
 import { internalCall } from '../call/call.js';
 import { taskRunner } from '../call/pipeline.js';
@@ -32,7 +33,7 @@ export async function compactByPolicy(
     await clock.sleep(intervalMs, signal);
     if (signal.aborted) return;
     const [view, nowMs] = [replica.view(), clock.now()];
-    if (!view.isAvailable || view.administration.isImporting) continue;
+    if (!view.isAvailable || isClosed(view.administration)) continue;
     const step = replica.group?.hasLanes === true ? laneCount : 1;
     samples.push({ dueMs: nowMs + retentionMs, revision: view.revision - step * revisions });
     const revision = samples.findLast(({ dueMs }) => dueMs <= nowMs)?.revision ?? 0;

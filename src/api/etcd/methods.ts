@@ -15,11 +15,19 @@ import type { LeaseId } from '../../state/mvcc/version.js';
 import { lengthenHistory } from '../call/availability.js';
 import { rightsOf, type Call } from '../call/call.js';
 import type { EncodeStreamed, Traits } from '../call/context.js';
-import { closedForImport } from '../call/errors.js';
+import { closedToClients } from '../call/errors.js';
 import { LeaderMonitor } from '../call/leader-monitor.js';
 import { isClosedTo } from '../call/permissions.js';
 import { unchanged, type TaskRunner } from '../call/task.js';
-import { duplex, encodedUnary, oneTask, responseStream, unary, type Method } from '../method.js';
+import {
+  duplex,
+  encodedUnary,
+  oneTask,
+  responseStream,
+  unary,
+  type DuplexCall,
+  type Method,
+} from '../method.js';
 import { authMethods, type AuthApi } from './auth.js';
 import type { MemberSettings } from './cluster.js';
 import { ElectionApi } from './election.js';
@@ -71,7 +79,7 @@ export function etcdMethods(
   const traits: Traits = { ...common, permission: 'keys', isPatient: true };
   return [
     ...keyMethods(services, traits),
-    watchMethod(services, { ...traits, outlastsToken: true }),
+    watchMethod(replica, services, { ...traits, outlastsToken: true }),
     ...leaseMethods(services, traits),
     ...lockMethods(replica, services, { ...traits, toError: toLockError }, settings.clock),
     ...operatorMethods(replica, settings, common),
@@ -106,8 +114,17 @@ function keyMethods({ tasks, keyValues: kv }: EtcdServices, traits: Traits): Met
   ];
 }
 
-const watchMethod = ({ tasks, watches }: EtcdServices, traits: Traits): Method =>
-  duplex(
+function watchMethod(replica: ServiceBackend, { tasks, watches }: EtcdServices, traits: Traits): Method {
+  const calls = new Set<DuplexCall>();
+  // A watch of a frozen store would stay silent while etcd accepts writes.
+  replica.stateChanged.add(() => {
+    const { administration } = replica;
+    if (administration.freeze === undefined) return;
+    // The handler can be in the middle of a delivery, and its end removes its watches.
+    for (const call of calls) void Promise.resolve().then(() => call.end(closedToClients(administration)));
+    calls.clear();
+  });
+  return duplex(
     {
       ...watchService.watch,
       readKnown: readCancelRequest,
@@ -115,10 +132,14 @@ const watchMethod = ({ tasks, watches }: EtcdServices, traits: Traits): Method =
     },
     traits,
     (send, call) => {
-      if (isClosedTo(call, tasks.replica.administration)) throw closedForImport();
+      if (isClosedTo(call, replica.administration)) throw closedToClients(replica.administration);
       lengthenHistory(tasks, call)?.catch(() => undefined);
       const stream = watches.open(send, () => rightsOf(call), call);
-      call.signal.addEventListener('abort', () => stream.close());
+      calls.add(call);
+      call.signal.addEventListener('abort', () => {
+        calls.delete(call);
+        stream.close();
+      });
       return {
         onMessage: (request) => stream.receive(request),
         // A client that has sent all of its requests still receives events.
@@ -126,6 +147,7 @@ const watchMethod = ({ tasks, watches }: EtcdServices, traits: Traits): Method =
       };
     },
   );
+}
 
 const keepAlive = {
   ...encoded,

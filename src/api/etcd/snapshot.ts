@@ -11,7 +11,7 @@ import { tagsOf, Writer } from '../../runtime/protobuf.js';
 import type { StateView } from '../../state/snapshot/writer.js';
 import { SnapshotEncoder } from '../../storage/snapshots/encoder.js';
 import { hashPadding } from '../../storage/snapshots/format.js';
-import { closedForImport } from '../call/errors.js';
+import { closedToClients } from '../call/errors.js';
 import { apiVersion } from './maintenance.js';
 
 type Source = Pick<ServiceBackend, 'save' | 'stateToSave' | 'localStateToSave'>;
@@ -39,7 +39,7 @@ export async function* etcdSnapshot(
     yield* ownSnapshot(replica.save(signal));
     return;
   }
-  if (state.administration.isImporting) throw closedForImport();
+  if (state.administration.isImporting) throw closedToClients(state.administration);
   for await (const { bytes, remainingBytes } of etcdFile(state, clock))
     yield { ...responseWith(bytes), remainingBytes: BigInt(remainingBytes) };
 }

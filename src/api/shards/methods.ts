@@ -15,6 +15,7 @@ import { invalidArgument, wrongCluster } from '../../replica/call-errors.js';
 import { mapCommand, shardsRefused } from '../../replica/shards/local-group.js';
 import { requestedCluster } from '../../rpc/metadata.js';
 import { fromBinaryString, toBinaryString } from '../../runtime/bytes.js';
+import { isClosed } from '../../state/administration.js';
 import { notUpgraded, onlyGroup } from '../../state/shards/commands.js';
 import { ownerOf } from '../../state/shards/holdings.js';
 import { mapAt, mapOf } from '../../state/shards/map-versions.js';
@@ -22,7 +23,7 @@ import { movingShards, rootGroup } from '../../state/shards/map.js';
 import { partAt } from '../../state/shards/search.js';
 import { prefixSpan } from '../../state/shards/spans.js';
 import type { MethodContext, Traits } from '../call/context.js';
-import { closedForImport } from '../call/errors.js';
+import { closedToClients } from '../call/errors.js';
 import { unary, type Method } from '../method.js';
 import { describeBalance, planByLoad } from './balance.js';
 import type { CalledGroup } from './group-calls.js';
@@ -81,7 +82,7 @@ class ShardApi {
     await this.#catchUp(context, false);
     const { version, administration } = this.group.local.options.state;
     if (!version.hasShards) throw shardsRefused(notUpgraded);
-    if (administration.isImporting) throw closedForImport();
+    if (isClosed(administration)) throw closedToClients(administration);
     if (peerAddresses.length === 0) throw invalidArgument('BAD_REQUEST', 'no peer address is given');
     const joining = new Joining(this.group, this.queries.router, (groups) =>
       this.change({ $case: 'join', value: { groups } }),

@@ -7,7 +7,8 @@ import { spanOf } from '../../state/shards/spans.js';
 import { firstCursor } from '../../state/usage/space.js';
 import { rightsOf, type Call } from '../call/call.js';
 import type { Traits } from '../call/context.js';
-import { closedForImport } from '../call/errors.js';
+import { closedToClients } from '../call/errors.js';
+import { checkCopyAccess } from '../call/permissions.js';
 import { toEtcdError } from '../etcd/errors.js';
 import { unary, type Method } from '../method.js';
 import { withVisibleQuotas } from '../quotas/status.js';
@@ -21,9 +22,15 @@ const limitOf = ({ limit }: SpaceRequest): number => Math.min(limit || rowsLimit
 
 /** The service `synod.usage.v1.UsageService`. */
 export function usageMethods(replica: ServiceBackend, queries: GroupQueries): Method[] {
+  function checkAccess(call: Call): void {
+    const { administration } = replica;
+    checkCopyAccess(call, administration);
+    if (administration.isImporting && administration.source?.isProven !== true)
+      throw closedToClients(administration);
+  }
   /** Other replicas check no permissions, so they get only the ranges that the client may read. */
   function queryOf({ depth, ...request }: SpaceRequest, call: Call): UsageQuery {
-    if (replica.administration.isImporting) throw closedForImport();
+    checkAccess(call);
     const [prefix, user] = [toBinaryString(request.prefix), rightsOf(call)?.checkRead([])];
     const ranges = user === undefined ? [withPrefix(prefix)] : [...user.read.within(withPrefix(prefix))];
     return {
@@ -38,7 +45,11 @@ export function usageMethods(replica: ServiceBackend, queries: GroupQueries): Me
   return [
     unary(service.space, traits, (request, call) =>
       spaceOfCluster(queries, queryOf(request, call), limitOf(request), call.signal).then(
-        (space) => withVisibleQuotas(space, call, toBinaryString(request.prefix)),
+        (space) => {
+          // The scan reads the store as it changes.
+          checkAccess(call);
+          return withVisibleQuotas(space, call, toBinaryString(request.prefix));
+        },
         (error: unknown) => {
           throw toEtcdError(error);
         },

@@ -12,6 +12,7 @@ import { openDataDirectory } from '../../replica/directory/data-directory.js';
 import type { StateFileOptions } from '../../replica/state-file/incoming.js';
 import { incarnation, replicaId, type Slot } from '../../replicated-log/ids.js';
 import type { Member } from '../../replicated-log/peer-registry.js';
+import { isProvenCopy } from '../../state/import-steps.js';
 import { defaultRevisionBump, defaultSessionParameters, restoredRevisionLimit } from '../../state/limits.js';
 import type { KeyValueStateMachine } from '../../state/machine.js';
 import { restoredClusterId } from '../../server/cluster-id.js';
@@ -37,6 +38,8 @@ export interface RestoreOptions extends LoadOptions, GroupOptions {
   readonly bumpRevision?: number | undefined;
   /** Clusters that are restored with different tokens reject each other's members. */
   readonly clusterToken?: string;
+  /** Accepts the snapshot of a trial, which has neither the users nor the leases of etcd. */
+  readonly withoutUsersAndLeases?: boolean | undefined;
 }
 
 type ClaimedOptions = RestoreOptions & { readonly claim: Claim };
@@ -72,8 +75,7 @@ async function restoreWith(
   scratch: StateFileOptions,
 ): Promise<RestoredSnapshot> {
   const { state, digest, isOwn, place, completeThrough } = await loadSnapshot(options, members, scratch);
-  if (state.administration.isImporting)
-    throw new SnapshotError(`${options.path} holds an unfinished migration`);
+  if (state.administration.isImporting) openTrial(state, options);
   const { clusterToken = '', bumpRevision = isOwn ? defaultRevisionBump : 0 } = options;
   checkBump(bumpRevision, revisionOf(state));
   const { history } = state;
@@ -86,6 +88,16 @@ async function restoreWith(
   );
   place?.(clusterId, `${bumpRevision} ${clusterToken}`);
   return { ...(await initializeDirectory(options, members, clusterId, state, scratch)), completeThrough };
+}
+
+/** @throws SnapshotError */
+function openTrial(state: KeyValueStateMachine, { path, withoutUsersAndLeases }: RestoreOptions): void {
+  if (!isProvenCopy(state.administration)) throw new SnapshotError(`${path} holds an unfinished migration`);
+  if (withoutUsersAndLeases !== true)
+    throw new SnapshotError(
+      `${path} is the snapshot of a trial: any client could use its keys, and none would expire. To accept that, add --without-users-and-leases`,
+    );
+  state.openCopy();
 }
 
 /** As `restoreSnapshot`, but writes a file in etcd's format. @throws SnapshotError */

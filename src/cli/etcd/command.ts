@@ -38,11 +38,12 @@ function logDifferences(settings: Settings, config: ReplicaConfig, logger: Logge
       'peer-trust-wide',
       'every certificate of the peer CA is accepted as a member; restrict this with --peer-cert-allowed-cn',
     );
-  const { listeners, furtherListeners = [] } = config;
+  const { listeners, furtherListeners = [], relay } = config;
   const all = [
     { address: listeners.clients, hasTls: config.isFirstListenerPlain !== true },
     { address: listeners.peers, hasTls: config.peerTls !== undefined },
     ...furtherListeners.filter(({ use }) => use !== 'metrics'),
+    { address: relay?.listen, hasTls: relay?.hasTls },
   ];
   for (const { address, hasTls } of all)
     if (address !== undefined && !hasTls && !isLoopback(address))

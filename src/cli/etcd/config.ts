@@ -19,6 +19,7 @@ import {
 import { findState } from '../../server/layout.js';
 import { addressOfUrl, type Given } from '../../server/members.js';
 import type { JoinClusterOptions, StartReplicaOptions } from '../../server/options.js';
+import type { RelayConfig } from '../../server/relay.js';
 import { wrongUsage } from '../errors.js';
 import { integer } from '../flags.js';
 import { parseBackupInterval } from '../serve/flags.js';
@@ -96,6 +97,23 @@ function backupsOf(settings: Settings): BackupOptions | undefined {
   return undefined;
 }
 
+function relayOf(settings: Settings): RelayConfig | undefined {
+  const listen = settings.parsed('relay-listen', parseUrl);
+  const target = settings.parsed('relay-to', parseUrl);
+  if (listen === undefined && target === undefined) return undefined;
+  if (listen === undefined || target === undefined)
+    throw wrongUsage('--relay-listen and --relay-to require each other');
+  if (listen.hasTls !== target.hasTls)
+    throw wrongUsage("--relay-listen and --relay-to need the same scheme, because etcd's TLS passes through");
+  if (listen.address === target.address)
+    throw wrongUsage('--relay-to must name a member of etcd, not the relay');
+  return {
+    listen: parseAddress(listen.address),
+    hasTls: listen.hasTls,
+    target: parseAddress(target.address),
+  };
+}
+
 function tuningOf(settings: Settings): Given<Omit<JoinClusterOptions, 'join' | 'peerAddress'>> {
   const replace = (name: string, value: number, instead: string): number => {
     settings.replaced.set(name, instead);
@@ -138,6 +156,7 @@ function tuningOf(settings: Settings): Given<Omit<JoinClusterOptions, 'join' | '
     rebuild: settings.isOn('rebuild'),
     keepCluster: settings.isOn('keep-cluster') || settings.isOn('force-new-cluster'),
     backups: backupsOf(settings),
+    access: settings.text('access'),
   };
 }
 
@@ -226,6 +245,7 @@ export async function configOf(settings: Settings): Promise<ReplicaConfig> {
   const members = initialMembers(settings);
   const advertised = urls('advertise-client-urls');
   const tuning = tuningOf(settings);
+  const relay = relayOf(settings);
   const found = await identityOf(settings);
   const config = replicaConfig({
     ...tuning,
@@ -234,7 +254,7 @@ export async function configOf(settings: Settings): Promise<ReplicaConfig> {
     listen: client.address,
     peerListen: peer.address,
     advertise: advertised[0]?.address,
-    tls: [client, ...further].some(({ hasTls }) => hasTls) ? clientTlsOf(settings) : undefined,
+    tls: [client, relay, ...further].some((listener) => listener?.hasTls) ? clientTlsOf(settings) : undefined,
     peerTls: peer.hasTls ? peerTlsOf(settings) : undefined,
   });
   const listings = new Map<string, MemberListing>(
@@ -250,6 +270,7 @@ export async function configOf(settings: Settings): Promise<ReplicaConfig> {
     isForced: settings.isOn('force-new-cluster'),
     isFirstListenerPlain: !client.hasTls,
     furtherListeners: [...further, ...listeners('peers', peers)],
+    relay,
     isGatewayOff: settings.text('enable-grpc-gateway') !== undefined && !settings.isOn('enable-grpc-gateway'),
     etcdTrust: trustOf(settings),
     listings: listings.set(formatAddress(config.peerAddress), own),

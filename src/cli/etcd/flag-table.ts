@@ -2,7 +2,7 @@
 
 const words = (text: string): ReadonlySet<string> => new Set(text.trim().split(/\s+/));
 
-/** Those of the last line are Synod's own. */
+/** Those of the last two lines are Synod's own. */
 export const mappedFlags = words(`
   config-file version name data-dir initial-cluster initial-cluster-state initial-cluster-token
   listen-client-urls listen-client-http-urls advertise-client-urls listen-peer-urls
@@ -12,7 +12,8 @@ export const mappedFlags = words(`
   election-timeout watch-progress-notify-interval experimental-watch-progress-notify-interval
   auto-compaction-mode auto-compaction-retention quota-backend-bytes max-request-bytes max-txn-ops
   auth-token auth-token-ttl bcrypt-cost log-level enable-grpc-gateway force-new-cluster
-  backup-dir backup-interval backup-keep backup-archive hold-state-version rebuild keep-cluster`);
+  backup-dir backup-interval backup-keep backup-archive hold-state-version rebuild keep-cluster
+  access relay-listen relay-to`);
 
 /** Flags that only tune etcd, or ask for what Synod always does. A name that ends with a dash stands for all that begin with it. */
 const replacements: readonly (readonly [names: string, instead: string])[] = [

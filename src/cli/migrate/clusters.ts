@@ -1,4 +1,7 @@
 import { InterceptingCall, type Client, type Interceptor } from '@grpc/grpc-js';
+import type { Clusters } from '../../migration/copy.js';
+import { Endpoints, withOwnSignal } from '../../migration/endpoints.js';
+import { realRandom } from '../../nodejs/random.js';
 import { parseAddress } from '../../rpc/address.js';
 import { openQuietChannel } from '../../rpc/channel.js';
 import {
@@ -10,42 +13,56 @@ import {
 import { passwordLogin } from '../../rpc/login.js';
 import { importKey } from '../../rpc/metadata.js';
 import { errorMessage } from '../../runtime/errors.js';
-import { passwordFrom, tlsFiles, type CredentialFlags } from '../credentials.js';
+import { clientCredentials, passwordFrom, tlsFiles, type CredentialFlags } from '../credentials.js';
 import { wrongUsage } from '../errors.js';
 import { parseUrl, type Url } from '../etcd/members.js';
+import type { Terminal } from '../terminal.js';
 
-export interface ClusterFlags extends CredentialFlags {
+export interface SynodFlags extends CredentialFlags {
   readonly endpoints: readonly string[];
-  readonly from: string;
-  readonly fromCa?: string;
-  readonly fromCert?: string;
-  readonly fromKey?: string;
-  readonly fromUser?: string;
-  readonly fromPasswordFile?: string;
+  /** Milliseconds. */
+  readonly timeout: number;
 }
 
-function urlOf(text: string, tls: ClientTls | undefined): Url {
+/** The flags for etcd, which begin with `--from` or `--to`. */
+export interface EtcdFlags {
+  readonly side: 'from' | 'to';
+  readonly urls: string;
+  readonly ca?: string | undefined;
+  readonly cert?: string | undefined;
+  readonly key?: string | undefined;
+  readonly user?: string | undefined;
+  readonly passwordFile?: string | undefined;
+}
+
+function urlOf(text: string, tls: ClientTls | undefined, flag: string): Url {
   try {
     const url = parseUrl(text.includes('://') ? text : `${tls ? 'https' : 'http'}://${text}`);
-    if (url.hasTls && tls === undefined) throw new RangeError('https requires --from-ca');
+    if (url.hasTls && tls === undefined) throw new RangeError(`https requires ${flag}-ca`);
     return url;
   } catch (error) {
-    throw wrongUsage(`--from ${text}: ${errorMessage(error)}`);
+    throw wrongUsage(`${flag} ${text}: ${errorMessage(error)}`);
   }
 }
 
 /** Like etcdctl, these channels send a password without TLS if the URL has none. @throws CommandFailure */
-export async function channelsToEtcd(flags: ClusterFlags): Promise<Client[]> {
-  const { from, fromCa: ca, fromCert: cert, fromKey: key, fromUser: user } = flags;
+export async function channelsToEtcd({
+  side,
+  urls,
+  ca,
+  cert,
+  key,
+  user,
+  passwordFile,
+}: EtcdFlags): Promise<Client[]> {
+  const flag = `--${side}`;
   if (ca === undefined && (cert ?? key) !== undefined)
-    throw wrongUsage('--from-cert and --from-key require --from-ca');
+    throw wrongUsage(`${flag}-cert and ${flag}-key require ${flag}-ca`);
   const tls = await tlsFiles({ ...(ca && { ca }), ...(cert && { cert }), ...(key && { key }) });
-  const password =
-    user === undefined
-      ? ''
-      : passwordFrom(flags.fromPasswordFile, '--from-password-file', 'SYNOD_FROM_PASSWORD');
-  return from.split(',').map((text) => {
-    const { address, hasTls } = urlOf(text.trim(), tls);
+  const variable = `SYNOD_${side.toUpperCase()}_PASSWORD`;
+  const password = user === undefined ? '' : passwordFrom(passwordFile, `${flag}-password-file`, variable);
+  return urls.split(',').map((text) => {
+    const { address, hasTls } = urlOf(text.trim(), tls, flag);
     const login = user === undefined ? [] : [passwordLogin(() => channel, user, password)];
     const files = hasTls && tls ? clientFiles(tls) : undefined;
     const channel: Client = openQuietChannel(
@@ -58,7 +75,7 @@ export async function channelsToEtcd(flags: ClusterFlags): Promise<Client[]> {
 }
 
 /** @param run the id of the import, which lets these channels read the closed store */
-export function channelsToSynod(flags: ClusterFlags, credentials: ClientCredentials, run: string): Client[] {
+function channelsToSynod(flags: SynodFlags, credentials: ClientCredentials, run: string): Client[] {
   const withRun: Interceptor = (options, nextCall) =>
     new InterceptingCall(nextCall(options), {
       start: (metadata, listener, next) => {
@@ -67,4 +84,34 @@ export function channelsToSynod(flags: ClusterFlags, credentials: ClientCredenti
       },
     });
   return flags.endpoints.map((endpoint) => openClientChannel(parseAddress(endpoint), credentials, [withRun]));
+}
+
+export interface Connected extends Clusters {
+  readonly credentials: ClientCredentials;
+  readonly alarmId: string;
+  readonly onNote: (text: string) => void;
+}
+
+/** Connects to both clusters for one run. @throws CommandFailure */
+export async function withClusters<Value>(
+  flags: SynodFlags,
+  etcdFlags: EtcdFlags,
+  terminal: Terminal,
+  use: (clusters: Connected) => Promise<Value>,
+): Promise<Value> {
+  const run = realRandom.hex(32);
+  // etcd shows this id to every client, so it must reveal nothing of the run.
+  const alarmId = String(BigInt(`0x1${realRandom.hex(14)}`));
+  const credentials = await clientCredentials(flags);
+  const toEtcd = await channelsToEtcd(etcdFlags);
+  const toSynod = channelsToSynod(flags, credentials, run);
+  try {
+    return await withOwnSignal(terminal.interrupted, (signal) => {
+      const etcd = new Endpoints('etcd', toEtcd, flags.timeout, signal);
+      const synod = new Endpoints('Synod', toSynod, flags.timeout, signal);
+      return use({ etcd, synod, run, credentials, alarmId, onNote: (text) => terminal.note(text) });
+    });
+  } finally {
+    for (const channel of [...toEtcd, ...toSynod]) channel.close();
+  }
 }

@@ -1,24 +1,29 @@
-import { tmpdir } from 'node:os';
-import { setMaxListeners } from 'node:events';
 import { existsSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import type { MigrationOptions, MigrationProgress } from '../../migration/copy.js';
-import { Endpoints, MigrationError } from '../../migration/endpoints.js';
+import { MigrationError } from '../../migration/endpoints.js';
 import { FencedMigration, type FenceOptions, type Standing } from '../../migration/fenced.js';
 import { Migration } from '../../migration/migration.js';
 import { rehearse } from '../../migration/rehearsal.js';
-import { describeSystemError } from '../../runtime/errors.js';
+import { Trial } from '../../migration/trial.js';
 import { withScratchState } from '../../server/scratch-state.js';
-import { realRandom } from '../../nodejs/random.js';
-import { clientCredentials } from '../credentials.js';
-import { CommandFailure, exitCodes, wrongUsage, type ExitCode } from '../errors.js';
+import { exitCodes, wrongUsage, type ExitCode } from '../errors.js';
 import { formatSize } from '../format.js';
 import { printFields } from '../snapshot/commands.js';
-import { printJson, type Terminal } from '../terminal.js';
-import { channelsToEtcd, channelsToSynod, type ClusterFlags } from './clusters.js';
+import type { Terminal } from '../terminal.js';
+import { withClusters, type EtcdFlags, type SynodFlags } from './clusters.js';
+import { failureOf, printRehearsal } from './output.js';
 
-interface MigrateFlags extends ClusterFlags {
+interface MigrateFlags extends SynodFlags {
+  readonly from: string;
+  readonly fromCa?: string;
+  readonly fromCert?: string;
+  readonly fromKey?: string;
+  readonly fromUser?: string;
+  readonly fromPasswordFile?: string;
+  readonly follow?: boolean;
   /** Milliseconds. */
-  readonly timeout: number;
+  readonly proofInterval: number;
   readonly fence?: boolean;
   readonly abort?: boolean;
   readonly confirm?: boolean;
@@ -60,10 +65,10 @@ function checkNoChangeoverFile({ changeoverFile: file }: MigrateFlags): void {
 }
 
 function changeoverTrigger(
-  { changeoverFile: file, dryRun, abort, confirm }: MigrateFlags,
+  { changeoverFile: file, dryRun, abort, confirm, follow }: MigrateFlags,
   terminal: Terminal,
 ): () => boolean {
-  if (dryRun ?? abort ?? confirm) return () => false;
+  if (dryRun ?? abort ?? confirm ?? follow) return () => false;
   if (file !== undefined) return () => existsSync(file);
   const input = terminal.openInput();
   let [isAsked, isDue] = [false, false];
@@ -75,23 +80,6 @@ function changeoverTrigger(
       throw new MigrationError('standard input has ended; use --changeover-file');
     return isDue;
   };
-}
-
-async function printRehearsal(
-  options: FenceOptions,
-  flags: MigrateFlags,
-  terminal: Terminal,
-): Promise<ExitCode> {
-  const { figures, obstacles, notes } = await withScratchState(tmpdir(), (scratch) =>
-    rehearse(options, scratch, flags.fence === true),
-  );
-  if (flags.json) printJson(terminal, { ...figures, obstacles, notes });
-  else {
-    printFields(figures, flags, terminal);
-    for (const note of notes) terminal.note(`note: ${note}`);
-    for (const obstacle of obstacles) terminal.note(`obstacle: ${obstacle}`);
-  }
-  return obstacles.length === 0 ? exitCodes.done : exitCodes.refused;
 }
 
 const unfencedWarning =
@@ -107,18 +95,6 @@ const standings: Readonly<Record<Standing, string>> = {
   confirmed: 'Synod serves, and the migration is confirmed',
 };
 
-/** An interruption is a failure too, so that a script does not go on to redirect the clients. */
-function failureOf(error: unknown, standing: string, { interrupted }: Terminal): CommandFailure {
-  if (error instanceof CommandFailure) return error;
-  const cause = interrupted.aborted ? 'interrupted' : describeSystemError(error);
-  const isUnreachable =
-    error instanceof MigrationError && (error.code === 'UNAVAILABLE' || error.code === 'DEADLINE_EXCEEDED');
-  return new CommandFailure({
-    kind: isUnreachable ? 'unreachable' : 'refused',
-    message: `${cause}; ${standing}`,
-  });
-}
-
 async function migrateByReads(
   options: FenceOptions,
   flags: MigrateFlags,
@@ -126,7 +102,11 @@ async function migrateByReads(
 ): Promise<ExitCode> {
   const migration = new Migration(options);
   try {
-    if (flags.dryRun) return await printRehearsal(options, flags, terminal);
+    if (flags.dryRun) {
+      const withFence = flags.fence === true;
+      const rehearsal = await withScratchState(tmpdir(), (scratch) => rehearse(options, scratch, withFence));
+      return printRehearsal(rehearsal, flags, terminal);
+    }
     checkNoChangeoverFile(flags);
     terminal.note(unfencedWarning);
     printFields({ ...(await migration.run()) }, flags, terminal);
@@ -160,33 +140,43 @@ async function migrateWithFence(
   }
 }
 
-/** @throws CommandFailure */
-export async function migrateCommand(flags: MigrateFlags, terminal: Terminal): Promise<ExitCode> {
-  const run = realRandom.hex(32);
-  const finished = new AbortController();
-  const signal = AbortSignal.any([terminal.interrupted, finished.signal]);
-  setMaxListeners(0, signal);
-  const isChangeoverDue = changeoverTrigger(flags, terminal);
-  const etcd = new Endpoints('etcd', await channelsToEtcd(flags), flags.timeout, signal);
-  const credentials = await clientCredentials(flags);
-  const synod = new Endpoints('Synod', channelsToSynod(flags, credentials, run), flags.timeout, signal);
-  const options: FenceOptions = {
-    etcd,
-    synod,
-    run,
-    // etcd shows this id to every client, so it must reveal nothing of the run.
-    alarmId: String(BigInt(`0x1${realRandom.hex(14)}`)),
-    hasCredentials: (credentials.user ?? credentials.token ?? credentials.tls?.cert) !== undefined,
-    isChangeoverDue,
-    onProgress: progressPrinter(flags, terminal),
-    onNote: (text) => terminal.note(text),
-  };
-  const usesFence = !flags.dryRun && (flags.fence ?? flags.abort ?? flags.confirm);
+/** A signal is the usual end of a trial. */
+async function followEtcd(options: FenceOptions, flags: MigrateFlags, terminal: Terminal): Promise<ExitCode> {
+  terminal.runsUntilStopped?.();
+  const trial = new Trial({ ...options, proofIntervalMs: flags.proofInterval, onProgress: () => undefined });
   try {
-    return await (usesFence ? migrateWithFence : migrateByReads)(options, flags, terminal);
-  } finally {
-    finished.abort();
-    etcd.close();
-    synod.close();
+    const revision = await trial.run();
+    terminal.note('the trial is over: a migration has opened Synod');
+    return printFields({ revision }, flags, terminal);
+  } catch (error) {
+    if (terminal.interrupted.aborted) return exitCodes.done;
+    throw failureOf(error, standings.unchanged, terminal);
   }
+}
+
+const etcdFlagsOf = (flags: MigrateFlags): EtcdFlags => ({
+  side: 'from',
+  urls: flags.from,
+  ca: flags.fromCa,
+  cert: flags.fromCert,
+  key: flags.fromKey,
+  user: flags.fromUser,
+  passwordFile: flags.fromPasswordFile,
+});
+
+/** @throws CommandFailure */
+export function migrateCommand(flags: MigrateFlags, terminal: Terminal): Promise<ExitCode> {
+  const isChangeoverDue = changeoverTrigger(flags, terminal);
+  return withClusters(flags, etcdFlagsOf(flags), terminal, ({ credentials, ...clusters }) => {
+    const options: FenceOptions = {
+      ...clusters,
+      hasCredentials: (credentials.user ?? credentials.token ?? credentials.tls?.cert) !== undefined,
+      isEtcdStricter: flags.fromCert !== undefined && credentials.tls?.cert === undefined,
+      isChangeoverDue,
+      onProgress: progressPrinter(flags, terminal),
+    };
+    if (flags.follow) return followEtcd(options, flags, terminal);
+    const usesFence = !flags.dryRun && (flags.fence ?? flags.abort ?? flags.confirm);
+    return (usesFence ? migrateWithFence : migrateByReads)(options, flags, terminal);
+  });
 }

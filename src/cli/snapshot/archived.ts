@@ -36,6 +36,7 @@ export interface RestoreFlags extends ArchiveFlags {
   readonly engine: EngineName;
   readonly group?: number;
   readonly newer?: readonly string[];
+  readonly withoutUsersAndLeases?: boolean;
 }
 
 export interface ArchivedRestore extends PlannedRestore {

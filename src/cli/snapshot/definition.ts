@@ -121,6 +121,7 @@ export const snapshotDefinition = (): CommandGroup => ({
           '--newer <file>',
           'shards: take keys from this salvaged file of a group if they are newer there; can be repeated',
         ).argParser(repeated(String)),
+        new Option('--without-users-and-leases', 'accept the snapshot of a trial, which has neither'),
         jsonOption(),
       ],
       example: 'synod snapshot restore backup.synod --data-dir restored --replicas 3',

@@ -139,7 +139,7 @@ async function restoreTarget(
 
 async function restoreAll(
   path: string,
-  { engine, bumpRevision, group, newer }: RestoreFlags,
+  { engine, bumpRevision, group, newer, withoutUsersAndLeases }: RestoreFlags,
   { peers, directories, claim }: Target & { readonly claim: Claim },
   archived: ArchivedRestore | undefined,
   show: ShowProgress,
@@ -157,6 +157,7 @@ async function restoreAll(
       opened: archived?.moment.file,
       group,
       newerPaths: newer,
+      withoutUsersAndLeases,
       claim,
       onProgress: (bytes, phase) => {
         const done = formatSize(bytes);

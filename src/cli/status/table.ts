@@ -1,5 +1,6 @@
 import { printable } from '../../runtime/printable.js';
 import { formatDuration, formatSize } from '../format.js';
+import { isUntroubled } from '../../status/findings.js';
 import type { EndpointStatus, ReachableStatus } from '../../status/report.js';
 import { alignColumns } from '../layout.js';
 
@@ -110,7 +111,7 @@ export function problemsOf(status: EndpointStatus): string[] {
     .map(([cause, count]) => `${cause} ${count}`);
   const name = status.id === 0 ? `server ${status.address}` : `replica ${status.id}`;
   return [
-    ...(status.trouble === '' ? [] : [`${name}: ${status.trouble}`]),
+    ...(isUntroubled(status) ? [] : [`${name}: ${status.trouble}`]),
     ...(status.peerServicesOpen
       ? [`${name}: clients can bypass authentication through the peer services`]
       : []),

@@ -14,6 +14,7 @@ import type { LogTimes } from './log-times.js';
 import { queueMetrics } from './queue-metrics.js';
 import { prefixQuotaMetrics } from './quota-metrics.js';
 import { shardMetrics } from './shard-metrics.js';
+import { trialMetrics } from './trial.js';
 import { holdsLeases } from '../../state/changeover.js';
 import { hasAlarm, usedBytes } from '../../state/quota.js';
 import type { ReadView } from '../../state/read-view.js';
@@ -43,6 +44,7 @@ export async function metricsPage(
     certificateMetric(sources),
     ...backupMetrics(sources),
     ...shardMetrics(sources.replica.group, sources.feed?.heldMs),
+    ...trialMetrics(view.administration),
     ...processMetrics(status),
     ...etcdMetrics(status, sources),
   ];

@@ -11,6 +11,7 @@ import type { ReplicaStatus } from '../../replica/status.js';
 import type { Server } from '../../rpc/server.js';
 import { peerAddressBeside } from '../addresses.js';
 import type { CallCounters } from '../monitoring/call-counters.js';
+import { trialOf } from '../monitoring/trial.js';
 import { statusToWire } from '../inspect.js';
 
 /** What the page of a replica needs beyond the server for clients. */
@@ -127,6 +128,7 @@ export function statusAndPage(options: PageOptions): {
     ...statusToWire(replica.status()),
     peerServicesOpen: options.arePeerServicesOpen(),
     restorable: options.restorable(),
+    trial: trialOf(replica.administration, Date.now()),
     activity: from === undefined ? undefined : recorder.activity(from),
   });
   return { status: ownStatus, page: pageOf(options, ownStatus, recorder.log) };

@@ -4,6 +4,7 @@ import type { HttpApi } from '../../grpc-server/http-exchange.js';
 import { textPage, type Page, type PageAt } from '../../grpc-server/plain-response.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { Server } from '../../rpc/server.js';
+import { isClosed } from '../../state/administration.js';
 
 const json = (value: object, status = 200): Page => ({
   status,
@@ -62,7 +63,7 @@ const healthOf = (replica: ServiceBackend, query: URLSearchParams): Page =>
 function readinessOf(replica: ServiceBackend, query: URLSearchParams): Page {
   const check = 'linearizable_read';
   if (query.getAll('exclude').includes(check)) return textPage(200, 'ok');
-  if (!replica.serving || replica.view().administration.isImporting)
+  if (!replica.serving || isClosed(replica.administration))
     return textPage(503, `[-]${check} failed: ${replica.status().trouble}`);
   return textPage(200, query.has('verbose') ? `[+]${check} ok\nok` : 'ok');
 }

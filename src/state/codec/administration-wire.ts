@@ -127,6 +127,21 @@ function actionToWire(action: ImportAction): wire.ImportStep['action'] {
       return { $case: 'abort', value: { alarmId: action.alarmId ?? '0' } };
     case 'confirm':
       return { $case: 'confirm', value: {} };
+    case 'claim':
+      return { $case: 'claim', value: action };
+    case 'compact':
+      return { $case: 'compact', value: action.revision };
+    case 'report':
+      return { $case: 'report', value: action };
+    case 'open-relay':
+      return { $case: 'openRelay', value: action.replicaId };
+    case 'close-relay':
+      return { $case: 'closeRelay', value: action };
+    case 'freeze':
+    case 'thaw':
+      return { $case: action.kind, value: action.alarmId };
+    case 'hand-over':
+      return { $case: 'handOver', value: action };
   }
 }
 
@@ -150,6 +165,23 @@ function actionFromWire(action: wire.ImportStep['action']): ImportAction {
       return { kind: 'abort', alarmId: action.value.alarmId === '0' ? undefined : action.value.alarmId };
     case 'confirm':
       return { kind: 'confirm' };
+    case 'claim':
+      return { ...action.value, kind: 'claim' };
+    case 'compact':
+      return { kind: 'compact', revision: action.value };
+    case 'report':
+      return { ...action.value, kind: 'report' };
+    case 'openRelay':
+      return { kind: 'open-relay', replicaId: action.value };
+    case 'closeRelay':
+      return { ...action.value, kind: 'close-relay' };
+    case 'freeze':
+    case 'thaw':
+      return { kind: action.$case, alarmId: action.value };
+    case 'handOver':
+      if (action.value.successorClusterId === undefined)
+        throw new RangeError('the handover names no cluster');
+      return { ...action.value, kind: 'hand-over', successorClusterId: action.value.successorClusterId };
     case undefined:
       throw new RangeError('the step of the import is of an unknown kind');
   }
@@ -204,6 +236,9 @@ export function decodeAdministration(bytes: Uint8Array): Administration {
     pending,
     importedPart,
     changeover,
+    source,
+    relays,
+    freeze,
     sharding,
     origin,
     layout,
@@ -219,6 +254,9 @@ export function decodeAdministration(bytes: Uint8Array): Administration {
     pending: pending.map(changeFromWire),
     ...(importedPart && { importedPart }),
     ...(changeover && { changeover }),
+    ...(source && { source }),
+    ...(relays && { relays }),
+    ...(freeze && { freeze }),
     ...(sharding && { sharding }),
     ...(origin && { origin }),
     ...(layout && { layout }),

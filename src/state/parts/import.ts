@@ -1,5 +1,6 @@
 import { importStepToWire, importStepFromWire } from '../codec/administration-wire.js';
-import { importStepProblem, applyImportStep } from '../import-steps.js';
+import { importStepProblem } from '../import-steps.js';
+import { applyImportStep } from '../import/apply.js';
 import { VersionedTexts } from '../versioned-texts.js';
 import type { Part } from './part.js';
 import { followQuotas } from './quotas.js';
@@ -10,10 +11,10 @@ export const importPart: Part<'import'> = {
       toWire: (step) => ({ $case: 'importStep', value: importStepToWire(step) }),
       problem: importStepProblem,
       apply({ state }, step) {
-        const { administration, version, limits } = state;
+        const { administration, version } = state;
         const store = state.store.versions;
         if (!version.hasAdministration || !store) return { kind: 'administered', problem: 'not available' };
-        const next = applyImportStep({ administration, store }, step, limits, version);
+        const next = applyImportStep({ administration, store }, step, state);
         if (typeof next === 'string') return { kind: 'administered', problem: next };
         state.administration = next.administration;
         if (next.store !== store) state.store = new VersionedTexts(next.store);

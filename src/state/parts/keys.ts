@@ -1,4 +1,5 @@
 import type { Sliced } from '../../runtime/time-slices.js';
+import { isClosed } from '../administration.js';
 import { isHeld } from '../changeover.js';
 import { utf8Of } from '../codec/write-decoder.js';
 import { renewLeases, expireLease } from '../mvcc/operation.js';
@@ -46,8 +47,8 @@ export const keysPart: Part<'get' | LeaseCommand['kind']> = {
         if (lease !== undefined && isHeld(state.administration, lease))
           return { kind: 'lease-expired', expired: false };
         const { revision } = store;
-        const { isImporting, sharding } = state.administration;
-        const isDeferred = isImporting || beginEnding(sharding, store, id, renewal);
+        const { sharding } = state.administration;
+        const isDeferred = isClosed(state.administration) || beginEnding(sharding, store, id, renewal);
         const expired = !isDeferred && (yield* expireLease(store, id, renewal, budget));
         state.administration = withExpiry(state.administration, revision, store.revision);
         return { kind: 'lease-expired', expired };

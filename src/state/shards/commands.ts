@@ -10,7 +10,7 @@ import {
   type ShardResult,
 } from '../../../gen/synod/shard/v1/state.js';
 import type { Sliced } from '../../runtime/time-slices.js';
-import type { Administration } from '../administration.js';
+import { isClosed, type Administration } from '../administration.js';
 import { holdsLeases } from '../changeover.js';
 import { decodeAdministration } from '../codec/administration-wire.js';
 import { untilCompacted } from '../mvcc/history.js';
@@ -46,7 +46,7 @@ export const copyStamp = ({ sharding, auth, fence, quotas }: Administration): nu
 
 /** Describes why a cluster cannot become a group. */
 export function enrolmentProblem(
-  { sharding, auth, isImporting }: Administration,
+  { sharding, auth, isImporting, freeze }: Administration,
   store: StoreCounts,
   rootClusterId: string,
 ): string | undefined {
@@ -57,6 +57,7 @@ export function enrolmentProblem(
       sharding.holdings.every(({ phase }) => phase === Phase.UNSPECIFIED)
       ? undefined
       : `it has already been used as a group; ${remedy}`;
+  if (freeze !== undefined) return `it is frozen; ${remedy}`;
   return isImporting || !isEmpty(auth, store) ? `it has keys, leases or users; ${remedy}` : undefined;
 }
 
@@ -120,6 +121,7 @@ function withChange(
   const { sharding = root && onlyGroup(root) } = before;
   if (sharding?.group !== rootGroup) return 'only group 1 changes the map';
   if (before.isImporting) return 'the cluster is closed until `synod migrate` completes';
+  if (before.freeze !== undefined) return 'the cluster is frozen';
   if (holdsLeases(before)) return 'the cluster holds the leases of etcd until `synod migrate --confirm`';
   if (kind?.$case === 'vacate' && !version.hasVacantGroups) return notUpgraded;
   if (
@@ -187,7 +189,7 @@ function* applied(
       const isFree = before.sharding
         ? before.sharding.group === 0 &&
           ['', kind.value.rootClusterId].includes(before.sharding.rootClusterId)
-        : !before.isImporting;
+        : !isClosed(before);
       if (!isFree) return 'it is in use; restore the keys to a new cluster';
       // A client can have written since the proposer checked.
       const problem = context.version.hasOrigins ? reclaimProblem(before, store, kind.value) : undefined;

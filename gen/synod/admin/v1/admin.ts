@@ -47,16 +47,35 @@ export interface ApplyResponse {
   lastStep: number;
   /** The cluster is empty, or holds an unfinished import that has not fenced its source. */
   canBegin: boolean;
-  /** The state version has the steps `fence`, `abort` and `confirm`. */
+  /** The state version is at least 16, and so has the steps from `fence` on. */
   canFence: boolean;
   changeover?: Changeover | undefined;
+  source?:
+    | ImportSource
+    | undefined;
+  /** The whole revision after which an unfinished import can continue, or 0. */
+  copiedRevision: number;
+  compactRevision: number;
+  /** The members whose relays may pass connections on to etcd. */
+  relays: number[];
+  /** Those of them with which this replica has no contact. */
+  silentRelays: number[];
+  freeze?: Freeze | undefined;
+  hasShards: boolean;
+  /** Whether this replica has an access file. */
+  hasAccessFile: boolean;
+  /** Number of prefixes that have a quota. */
+  quotaCount: number;
 }
 
 /** ImportStep is one command of an import. */
 export interface ImportStep {
   /** Random id of the import. */
   run: string;
-  /** Counts the steps of all imports of a cluster, from 1. Ignored for `abort` and `confirm`. */
+  /**
+   * Counts the steps of all imports of a cluster, from 1. Only `begin`, `changes`,
+   * `leases`, `finish`, `fence`, `compact`, `report` and `freeze` need the next number.
+   */
   number: number;
   action:
     | //
@@ -71,15 +90,108 @@ export interface ImportStep {
     /** Replaces the users and roles, and opens the store to clients. */
     { $case: "finish"; value: Auth }
     | //
-    /** Announces the alarm that will stop the writes to the source. From state version 16 on. */
+    /** Announces the alarm that will stop the writes to the source. */
     { $case: "fence"; value: ImportFence }
     | //
-    /** Discards an unfinished import, so that it can never finish. From state version 16 on. */
+    /** Ends an unfinished import, so that it can never finish. The copy stays. */
     { $case: "abort"; value: ImportAbort }
     | //
-    /** Ends the hold on the imported leases. From state version 16 on. */
+    /** Ends the hold on the imported leases. */
     { $case: "confirm"; value: ImportConfirmation }
+    | //
+    /** Takes over an unfinished import, or closes an empty cluster for a new one. */
+    { $case: "claim"; value: ImportClaim }
+    | //
+    /** Compacts the copy at this revision. */
+    { $case: "compact"; value: number }
+    | { $case: "report"; value: ImportReport }
+    | //
+    /** Only replicas propose this step and the next. The value is the id of the replica. */
+    { $case: "openRelay"; value: number }
+    | { $case: "closeRelay"; value: ClosedRelay }
+    | //
+    /**
+     * Closes the store to clients, and stops the expiry of leases. The value is the id of
+     * the alarm that snapshots in etcd's format have from now on.
+     */
+    { $case: "freeze"; value: string }
+    | //
+    /** Opens the store again, if it is frozen with this alarm id. */
+    { $case: "thaw"; value: string }
+    | //
+    /** Makes the freeze with this alarm id final. */
+    { $case: "handOver"; value: Freeze }
     | undefined;
+}
+
+export interface ImportClaim {
+  sourceClusterId: string;
+  isMove: boolean;
+  isRestricted: boolean;
+  /** The replica sets this if its access file has identified the client. */
+  isTrusted: boolean;
+  /** Empties the store, and counts a difference from the source. */
+  hasMismatch: boolean;
+}
+
+/** ImportReport sets these fields of ImportSource. It cannot lift a restriction. */
+export interface ImportReport {
+  isRestricted: boolean;
+  /** Absent if the report only restricts the copy. */
+  contact?:
+    | Contact
+    | undefined;
+  /** Absent until this run has proven the copy equal. */
+  proof?: Proof | undefined;
+}
+
+/** Contact is the last response of the source. Times are Unix times, by the clock of the command. */
+export interface Contact {
+  timeMs: number;
+  /** By how many revisions the copy was behind. */
+  lagRevisions: number;
+}
+
+/** Proof is a comparison of all keys that has found no difference. */
+export interface Proof {
+  timeMs: number;
+  revision: number;
+}
+
+/** ImportSource describes the cluster that an unfinished import copies. */
+export interface ImportSource {
+  clusterId: string;
+  /** The run means to open the store. Otherwise it is a trial. */
+  isMove: boolean;
+  /** The source refuses clients that this cluster would admit. */
+  isRestricted: boolean;
+  /** The step of the last claim or abort. A claim must have a higher number. */
+  claimStep: number;
+  /** Number of imports from the beginning. */
+  imports: number;
+  /** Number of times that the copy has differed from the source. */
+  mismatches: number;
+  /** Whether there is a proof since the last claim. */
+  isProven: boolean;
+  contact?: Contact | undefined;
+  proof?: Proof | undefined;
+}
+
+/** ClosedRelay is the statement of a replica that it passes no connection on during this fence. */
+export interface ClosedRelay {
+  replicaId: number;
+  alarmId: string;
+}
+
+export interface Relays {
+  replicaIds: number[];
+}
+
+/** Freeze records that the store is closed for a return to etcd. */
+export interface Freeze {
+  alarmId: string;
+  /** Absent until the handover. This cluster may accept writes, so the store never opens again. */
+  successorClusterId?: string | undefined;
 }
 
 export interface ImportFence {
@@ -89,7 +201,7 @@ export interface ImportFence {
 }
 
 export interface ImportAbort {
-  /** Limits the step to the import with this fence. With 0, it discards any unfinished import. */
+  /** Limits the step to the import with this fence. With 0, it ends any unfinished import. */
   alarmId: string;
 }
 
@@ -168,6 +280,18 @@ export interface Administration {
   /** From state version 16 on, and absent unless an import has fenced its source. */
   changeover?:
     | Changeover
+    | undefined;
+  /** From state version 16 on, and absent unless an unfinished import was claimed. */
+  source?:
+    | ImportSource
+    | undefined;
+  /** From state version 16 on, and absent unless a relay has opened for an unfinished import. */
+  relays?:
+    | Relays
+    | undefined;
+  /** From state version 16 on, and absent unless the store is frozen. */
+  freeze?:
+    | Freeze
     | undefined;
   /** From state version 15 on, and absent until the first quota is set. */
   quotas?:
@@ -340,7 +464,21 @@ export const ApplyRequest: MessageFns<ApplyRequest> = {
 };
 
 function createBaseApplyResponse(): ApplyResponse {
-  return { lastStep: 0, canBegin: false, canFence: false, changeover: undefined };
+  return {
+    lastStep: 0,
+    canBegin: false,
+    canFence: false,
+    changeover: undefined,
+    source: undefined,
+    copiedRevision: 0,
+    compactRevision: 0,
+    relays: [],
+    silentRelays: [],
+    freeze: undefined,
+    hasShards: false,
+    hasAccessFile: false,
+    quotaCount: 0,
+  };
 }
 
 export const ApplyResponse: MessageFns<ApplyResponse> = {
@@ -356,6 +494,41 @@ export const ApplyResponse: MessageFns<ApplyResponse> = {
     }
     if (message.changeover !== undefined) {
       Changeover.encode(message.changeover, writer.uint32(34).fork()).join();
+    }
+    if (message.source !== undefined) {
+      ImportSource.encode(message.source, writer.uint32(42).fork()).join();
+    }
+    if (message.copiedRevision !== 0) {
+      writer.uint32(48).uint64(message.copiedRevision);
+    }
+    if (message.compactRevision !== 0) {
+      writer.uint32(56).uint64(message.compactRevision);
+    }
+    if (message.relays.length !== 0) {
+      writer.uint32(66).fork();
+      for (const v of message.relays) {
+        writer.uint64(v);
+      }
+      writer.join();
+    }
+    if (message.silentRelays.length !== 0) {
+      writer.uint32(74).fork();
+      for (const v of message.silentRelays) {
+        writer.uint64(v);
+      }
+      writer.join();
+    }
+    if (message.freeze !== undefined) {
+      Freeze.encode(message.freeze, writer.uint32(82).fork()).join();
+    }
+    if (message.hasShards !== false) {
+      writer.uint32(88).bool(message.hasShards);
+    }
+    if (message.hasAccessFile !== false) {
+      writer.uint32(96).bool(message.hasAccessFile);
+    }
+    if (message.quotaCount !== 0) {
+      writer.uint32(104).uint64(message.quotaCount);
     }
     return writer;
   },
@@ -405,6 +578,98 @@ export const ApplyResponse: MessageFns<ApplyResponse> = {
             message.changeover = Changeover.decode(reader, reader.uint32());
             continue;
           }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.source = ImportSource.decode(reader, reader.uint32());
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.copiedRevision = longToNumber(reader.uint64());
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.compactRevision = longToNumber(reader.uint64());
+            continue;
+          }
+          case 8: {
+            if (tag === 64) {
+              message.relays.push(longToNumber(reader.uint64()));
+
+              continue;
+            }
+
+            if (tag === 66) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.relays.push(longToNumber(reader.uint64()));
+              }
+
+              continue;
+            }
+
+            break;
+          }
+          case 9: {
+            if (tag === 72) {
+              message.silentRelays.push(longToNumber(reader.uint64()));
+
+              continue;
+            }
+
+            if (tag === 74) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.silentRelays.push(longToNumber(reader.uint64()));
+              }
+
+              continue;
+            }
+
+            break;
+          }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.freeze = Freeze.decode(reader, reader.uint32());
+            continue;
+          }
+          case 11: {
+            if (tag !== 88) {
+              break;
+            }
+
+            message.hasShards = reader.bool();
+            continue;
+          }
+          case 12: {
+            if (tag !== 96) {
+              break;
+            }
+
+            message.hasAccessFile = reader.bool();
+            continue;
+          }
+          case 13: {
+            if (tag !== 104) {
+              break;
+            }
+
+            message.quotaCount = longToNumber(reader.uint64());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -451,6 +716,30 @@ export const ImportStep: MessageFns<ImportStep> = {
         break;
       case "confirm":
         ImportConfirmation.encode(message.action.value, writer.uint32(74).fork()).join();
+        break;
+      case "claim":
+        ImportClaim.encode(message.action.value, writer.uint32(82).fork()).join();
+        break;
+      case "compact":
+        writer.uint32(88).uint64(message.action.value);
+        break;
+      case "report":
+        ImportReport.encode(message.action.value, writer.uint32(98).fork()).join();
+        break;
+      case "openRelay":
+        writer.uint32(104).uint64(message.action.value);
+        break;
+      case "closeRelay":
+        ClosedRelay.encode(message.action.value, writer.uint32(114).fork()).join();
+        break;
+      case "freeze":
+        writer.uint32(120).uint64(message.action.value);
+        break;
+      case "thaw":
+        writer.uint32(128).uint64(message.action.value);
+        break;
+      case "handOver":
+        Freeze.encode(message.action.value, writer.uint32(138).fork()).join();
         break;
     }
     return writer;
@@ -539,6 +828,660 @@ export const ImportStep: MessageFns<ImportStep> = {
             }
 
             message.action = { $case: "confirm", value: ImportConfirmation.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.action = { $case: "claim", value: ImportClaim.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 11: {
+            if (tag !== 88) {
+              break;
+            }
+
+            message.action = { $case: "compact", value: longToNumber(reader.uint64()) };
+            continue;
+          }
+          case 12: {
+            if (tag !== 98) {
+              break;
+            }
+
+            message.action = { $case: "report", value: ImportReport.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 13: {
+            if (tag !== 104) {
+              break;
+            }
+
+            message.action = { $case: "openRelay", value: longToNumber(reader.uint64()) };
+            continue;
+          }
+          case 14: {
+            if (tag !== 114) {
+              break;
+            }
+
+            message.action = { $case: "closeRelay", value: ClosedRelay.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 15: {
+            if (tag !== 120) {
+              break;
+            }
+
+            message.action = { $case: "freeze", value: reader.uint64().toString() };
+            continue;
+          }
+          case 16: {
+            if (tag !== 128) {
+              break;
+            }
+
+            message.action = { $case: "thaw", value: reader.uint64().toString() };
+            continue;
+          }
+          case 17: {
+            if (tag !== 138) {
+              break;
+            }
+
+            message.action = { $case: "handOver", value: Freeze.decode(reader, reader.uint32()) };
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseImportClaim(): ImportClaim {
+  return { sourceClusterId: "0", isMove: false, isRestricted: false, isTrusted: false, hasMismatch: false };
+}
+
+export const ImportClaim: MessageFns<ImportClaim> = {
+  encode(message: ImportClaim, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.sourceClusterId !== "0") {
+      writer.uint32(8).uint64(message.sourceClusterId);
+    }
+    if (message.isMove !== false) {
+      writer.uint32(16).bool(message.isMove);
+    }
+    if (message.isRestricted !== false) {
+      writer.uint32(24).bool(message.isRestricted);
+    }
+    if (message.isTrusted !== false) {
+      writer.uint32(32).bool(message.isTrusted);
+    }
+    if (message.hasMismatch !== false) {
+      writer.uint32(40).bool(message.hasMismatch);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ImportClaim {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseImportClaim();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.sourceClusterId = reader.uint64().toString();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.isMove = reader.bool();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.isRestricted = reader.bool();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.isTrusted = reader.bool();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.hasMismatch = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseImportReport(): ImportReport {
+  return { isRestricted: false, contact: undefined, proof: undefined };
+}
+
+export const ImportReport: MessageFns<ImportReport> = {
+  encode(message: ImportReport, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.isRestricted !== false) {
+      writer.uint32(8).bool(message.isRestricted);
+    }
+    if (message.contact !== undefined) {
+      Contact.encode(message.contact, writer.uint32(18).fork()).join();
+    }
+    if (message.proof !== undefined) {
+      Proof.encode(message.proof, writer.uint32(26).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ImportReport {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseImportReport();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.isRestricted = reader.bool();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.contact = Contact.decode(reader, reader.uint32());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.proof = Proof.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseContact(): Contact {
+  return { timeMs: 0, lagRevisions: 0 };
+}
+
+export const Contact: MessageFns<Contact> = {
+  encode(message: Contact, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.timeMs !== 0) {
+      writer.uint32(8).uint64(message.timeMs);
+    }
+    if (message.lagRevisions !== 0) {
+      writer.uint32(16).uint64(message.lagRevisions);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Contact {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseContact();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.timeMs = longToNumber(reader.uint64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.lagRevisions = longToNumber(reader.uint64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseProof(): Proof {
+  return { timeMs: 0, revision: 0 };
+}
+
+export const Proof: MessageFns<Proof> = {
+  encode(message: Proof, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.timeMs !== 0) {
+      writer.uint32(8).uint64(message.timeMs);
+    }
+    if (message.revision !== 0) {
+      writer.uint32(16).uint64(message.revision);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Proof {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseProof();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.timeMs = longToNumber(reader.uint64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.revision = longToNumber(reader.uint64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseImportSource(): ImportSource {
+  return {
+    clusterId: "0",
+    isMove: false,
+    isRestricted: false,
+    claimStep: 0,
+    imports: 0,
+    mismatches: 0,
+    isProven: false,
+    contact: undefined,
+    proof: undefined,
+  };
+}
+
+export const ImportSource: MessageFns<ImportSource> = {
+  encode(message: ImportSource, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.clusterId !== "0") {
+      writer.uint32(8).uint64(message.clusterId);
+    }
+    if (message.isMove !== false) {
+      writer.uint32(16).bool(message.isMove);
+    }
+    if (message.isRestricted !== false) {
+      writer.uint32(24).bool(message.isRestricted);
+    }
+    if (message.claimStep !== 0) {
+      writer.uint32(32).uint64(message.claimStep);
+    }
+    if (message.imports !== 0) {
+      writer.uint32(40).uint64(message.imports);
+    }
+    if (message.mismatches !== 0) {
+      writer.uint32(48).uint64(message.mismatches);
+    }
+    if (message.isProven !== false) {
+      writer.uint32(56).bool(message.isProven);
+    }
+    if (message.contact !== undefined) {
+      Contact.encode(message.contact, writer.uint32(66).fork()).join();
+    }
+    if (message.proof !== undefined) {
+      Proof.encode(message.proof, writer.uint32(74).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ImportSource {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseImportSource();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.clusterId = reader.uint64().toString();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.isMove = reader.bool();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.isRestricted = reader.bool();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.claimStep = longToNumber(reader.uint64());
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.imports = longToNumber(reader.uint64());
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.mismatches = longToNumber(reader.uint64());
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.isProven = reader.bool();
+            continue;
+          }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.contact = Contact.decode(reader, reader.uint32());
+            continue;
+          }
+          case 9: {
+            if (tag !== 74) {
+              break;
+            }
+
+            message.proof = Proof.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseClosedRelay(): ClosedRelay {
+  return { replicaId: 0, alarmId: "0" };
+}
+
+export const ClosedRelay: MessageFns<ClosedRelay> = {
+  encode(message: ClosedRelay, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.replicaId !== 0) {
+      writer.uint32(8).uint64(message.replicaId);
+    }
+    if (message.alarmId !== "0") {
+      writer.uint32(16).uint64(message.alarmId);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ClosedRelay {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseClosedRelay();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.replicaId = longToNumber(reader.uint64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.alarmId = reader.uint64().toString();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseRelays(): Relays {
+  return { replicaIds: [] };
+}
+
+export const Relays: MessageFns<Relays> = {
+  encode(message: Relays, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.replicaIds.length !== 0) {
+      writer.uint32(10).fork();
+      for (const v of message.replicaIds) {
+        writer.uint64(v);
+      }
+      writer.join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Relays {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRelays();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag === 8) {
+              message.replicaIds.push(longToNumber(reader.uint64()));
+
+              continue;
+            }
+
+            if (tag === 10) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.replicaIds.push(longToNumber(reader.uint64()));
+              }
+
+              continue;
+            }
+
+            break;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseFreeze(): Freeze {
+  return { alarmId: "0", successorClusterId: undefined };
+}
+
+export const Freeze: MessageFns<Freeze> = {
+  encode(message: Freeze, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.alarmId !== "0") {
+      writer.uint32(8).uint64(message.alarmId);
+    }
+    if (message.successorClusterId !== undefined) {
+      writer.uint32(16).uint64(message.successorClusterId);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Freeze {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseFreeze();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.alarmId = reader.uint64().toString();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.successorClusterId = reader.uint64().toString();
             continue;
           }
         }
@@ -1057,6 +2000,9 @@ function createBaseAdministration(): Administration {
     importedPart: undefined,
     parentHistoryId: undefined,
     changeover: undefined,
+    source: undefined,
+    relays: undefined,
+    freeze: undefined,
     quotas: undefined,
     prefixUses: undefined,
   };
@@ -1099,6 +2045,15 @@ export const Administration: MessageFns<Administration> = {
     }
     if (message.changeover !== undefined) {
       Changeover.encode(message.changeover, writer.uint32(98).fork()).join();
+    }
+    if (message.source !== undefined) {
+      ImportSource.encode(message.source, writer.uint32(106).fork()).join();
+    }
+    if (message.relays !== undefined) {
+      Relays.encode(message.relays, writer.uint32(114).fork()).join();
+    }
+    if (message.freeze !== undefined) {
+      Freeze.encode(message.freeze, writer.uint32(122).fork()).join();
     }
     if (message.quotas !== undefined) {
       QuotaTable.encode(message.quotas, writer.uint32(162).fork()).join();
@@ -1216,6 +2171,30 @@ export const Administration: MessageFns<Administration> = {
             }
 
             message.changeover = Changeover.decode(reader, reader.uint32());
+            continue;
+          }
+          case 13: {
+            if (tag !== 106) {
+              break;
+            }
+
+            message.source = ImportSource.decode(reader, reader.uint32());
+            continue;
+          }
+          case 14: {
+            if (tag !== 114) {
+              break;
+            }
+
+            message.relays = Relays.decode(reader, reader.uint32());
+            continue;
+          }
+          case 15: {
+            if (tag !== 122) {
+              break;
+            }
+
+            message.freeze = Freeze.decode(reader, reader.uint32());
             continue;
           }
           case 20: {
@@ -2215,7 +3194,10 @@ export const Issuer: MessageFns<Issuer> = {
   },
 };
 
-/** ImportService fills an empty cluster with the data of etcd, for `synod migrate`. */
+/**
+ * ImportService fills an empty cluster with the data of etcd, for `synod migrate`, and
+ * freezes a cluster for `synod migrate-back`.
+ */
 export type ImportServiceService = typeof ImportServiceService;
 export const ImportServiceService = {
   /** Apply runs one step. It is safe to retry. */

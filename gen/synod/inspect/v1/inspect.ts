@@ -112,7 +112,29 @@ export interface GetStatusResponse {
     | string
     | undefined;
   /** Highest state version that the software supports. Absent before version 0.5.0. */
-  maxStateVersion?: number | undefined;
+  maxStateVersion?:
+    | number
+    | undefined;
+  /** Absent unless the cluster holds a copy that `synod migrate --follow` has made. */
+  trial: Trial | undefined;
+}
+
+/** Trial describes the copy of an etcd cluster. */
+export interface Trial {
+  /** By how many revisions the copy was behind at the last contact with etcd. */
+  lagRevisions: number;
+  /** Time since that contact. It compares the clocks of the command and the replica. */
+  contactMsAgo: number;
+  /** The last revision at which all keys were equal; absent before the first comparison. */
+  provenRevision?:
+    | number
+    | undefined;
+  /** Number of times that the copy has differed from etcd. */
+  mismatches: number;
+  /** Number of imports from the beginning. */
+  imports: number;
+  /** Whether a command that means to open the cluster has taken the copy over. */
+  takenOver: boolean;
 }
 
 /**
@@ -390,6 +412,7 @@ function createBaseGetStatusResponse(): GetStatusResponse {
     restorable: undefined,
     commit: undefined,
     maxStateVersion: undefined,
+    trial: undefined,
   };
 }
 
@@ -487,6 +510,9 @@ export const GetStatusResponse: MessageFns<GetStatusResponse> = {
     }
     if (message.maxStateVersion !== undefined) {
       writer.uint32(272).uint64(message.maxStateVersion);
+    }
+    if (message.trial !== undefined) {
+      Trial.encode(message.trial, writer.uint32(282).fork()).join();
     }
     return writer;
   },
@@ -750,6 +776,115 @@ export const GetStatusResponse: MessageFns<GetStatusResponse> = {
             }
 
             message.maxStateVersion = longToNumber(reader.uint64());
+            continue;
+          }
+          case 35: {
+            if (tag !== 282) {
+              break;
+            }
+
+            message.trial = Trial.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseTrial(): Trial {
+  return { lagRevisions: 0, contactMsAgo: 0, provenRevision: undefined, mismatches: 0, imports: 0, takenOver: false };
+}
+
+export const Trial: MessageFns<Trial> = {
+  encode(message: Trial, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.lagRevisions !== 0) {
+      writer.uint32(8).uint64(message.lagRevisions);
+    }
+    if (message.contactMsAgo !== 0) {
+      writer.uint32(16).uint64(message.contactMsAgo);
+    }
+    if (message.provenRevision !== undefined) {
+      writer.uint32(24).uint64(message.provenRevision);
+    }
+    if (message.mismatches !== 0) {
+      writer.uint32(32).uint64(message.mismatches);
+    }
+    if (message.imports !== 0) {
+      writer.uint32(40).uint64(message.imports);
+    }
+    if (message.takenOver !== false) {
+      writer.uint32(48).bool(message.takenOver);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Trial {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseTrial();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.lagRevisions = longToNumber(reader.uint64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.contactMsAgo = longToNumber(reader.uint64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.provenRevision = longToNumber(reader.uint64());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.mismatches = longToNumber(reader.uint64());
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.imports = longToNumber(reader.uint64());
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.takenOver = reader.bool();
             continue;
           }
         }

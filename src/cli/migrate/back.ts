@@ -1,0 +1,61 @@
+import { Return, type ReturnStanding } from '../../migration/back.js';
+import { wrongUsage, type ExitCode } from '../errors.js';
+import { printFields } from '../snapshot/commands.js';
+import type { Terminal } from '../terminal.js';
+import { withClusters, type EtcdFlags, type SynodFlags } from './clusters.js';
+import { failureOf, printRehearsal } from './output.js';
+
+interface BackFlags extends SynodFlags {
+  readonly to: string;
+  readonly toCa?: string;
+  readonly toCert?: string;
+  readonly toKey?: string;
+  readonly toUser?: string;
+  readonly toPasswordFile?: string;
+  readonly snapshot?: string;
+  readonly abort?: boolean;
+  readonly dryRun?: boolean;
+  readonly json?: boolean;
+}
+
+const standings: Readonly<Record<ReturnStanding, string>> = {
+  open: 'Synod is not frozen',
+  frozen: 'Synod stays frozen; run the command again, or with --abort',
+  undecided: "Synod may be frozen or handed over. Do not disarm etcd's alarm; run the command again",
+  'handed-over':
+    'Synod is handed over for good; if etcd still rejects writes, run the command again without --abort',
+};
+
+const etcdFlagsOf = (flags: BackFlags): EtcdFlags => ({
+  side: 'to',
+  urls: flags.to,
+  ca: flags.toCa,
+  cert: flags.toCert,
+  key: flags.toKey,
+  user: flags.toUser,
+  passwordFile: flags.toPasswordFile,
+});
+
+/** @throws CommandFailure */
+export function migrateBackCommand(flags: BackFlags, terminal: Terminal): Promise<ExitCode> {
+  const { snapshot, abort, dryRun } = flags;
+  if ((snapshot ?? abort ?? dryRun) === undefined) throw wrongUsage('name the file to save with --snapshot');
+  return withClusters(flags, etcdFlagsOf(flags), terminal, async (clusters) => {
+    const back = new Return(clusters);
+    try {
+      if (dryRun) return printRehearsal(await back.rehearse(), flags, terminal);
+      if (abort === true || snapshot === undefined) {
+        const revision = await back.abort();
+        terminal.note(
+          'Synod is open; delete the snapshot, and any directory of etcd that was restored from it',
+        );
+        return printFields({ revision }, flags, terminal);
+      }
+      const returned = await back.run(snapshot);
+      terminal.note('etcd accepts writes: direct the clients to it, and stop Synod');
+      return printFields({ ...returned }, flags, terminal);
+    } catch (error) {
+      throw failureOf(error, back.standing ? standings[back.standing] : 'nothing was changed', terminal);
+    }
+  });
+}

@@ -1,0 +1,215 @@
+/**
+ * A trial keeps a copy of etcd current for as long as it runs, and only reads etcd. It works in attempts, each of which claims the copy.
+ * Any failure ends an attempt, and the next one continues with what Synod has, so an outage and a restart take the same path.
+ */
+
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { ApplyResponse, Proof } from '../../gen/synod/admin/v1/admin.js';
+import type { CallCode } from '../rpc/call-error.js';
+import { hasChangedOver, isFencing } from '../state/changeover.js';
+import { Copy, importStateOf, isRestricted, type MigrationOptions } from './copy.js';
+import { MigrationError, Mismatch, withOwnSignal, type Endpoints } from './endpoints.js';
+import { otherSource, targetObstacle } from './migration.js';
+import { clusterIdOf, compareKeys, respondingClusters } from './reads.js';
+
+export interface TrialOptions extends MigrationOptions {
+  readonly proofIntervalMs: number;
+  readonly onNote: (text: string) => void;
+}
+
+/** No further attempt would succeed. */
+class Refusal extends MigrationError {}
+
+const refusalCodes: readonly (CallCode | undefined)[] = [
+  'UNAUTHENTICATED',
+  'PERMISSION_DENIED',
+  'INVALID_ARGUMENT',
+  'UNIMPLEMENTED',
+];
+
+/** Each round costs etcd a few reads, and one entry of its log for the status of its authentication. */
+const roundMs = 1000;
+const reportIntervalMs = 1500;
+/** Another run is alive if it sends a step within this time. */
+const standbyMs = 4000;
+const firstRetryMs = 1000;
+const longestRetryMs = 5000;
+/** A snapshot loads etcd, so an import that keeps failing is repeated ever more rarely. */
+const longestImportRetryMs = 3_600_000;
+/** A comparison rests for three quarters of the time, and less after a compaction has overtaken it. */
+const restFactors = [3, 1, 0];
+
+const restrictedNow =
+  'etcd now restricts access, so the copy is hidden; start the command again, as a user with the role root';
+
+export class Trial {
+  #hasMismatch = false;
+  /** Undefined before the first claim. */
+  #isRestricted: boolean | undefined;
+  #unprovenImports = 0;
+  #claimStep: number | undefined;
+  #proofCount = 0;
+  #lastNote = '';
+
+  constructor(private readonly options: TrialOptions) {}
+
+  /** Returns the revision at which a migration with a fence has opened Synod. @throws MigrationError */
+  async run(): Promise<number> {
+    const { etcd, synod } = this.options;
+    for (let retryMs = firstRetryMs; ; retryMs = Math.min(2 * retryMs, longestRetryMs)) {
+      const proofCount = this.#proofCount;
+      try {
+        return await withOwnSignal(etcd.signal, (signal) =>
+          this.#attempt({ ...this.options, etcd: etcd.until(signal), synod: synod.until(signal) }),
+        );
+      } catch (error) {
+        etcd.signal.throwIfAborted();
+        if (!(error instanceof MigrationError) || isFinal(error)) throw error;
+        this.#hasMismatch ||= error instanceof Mismatch;
+        this.#note(`warning: ${error.message}; ${this.#hasMismatch ? 'importing again' : 'retrying'}`);
+      }
+      if (this.#proofCount > proofCount) retryMs = firstRetryMs;
+      await sleep(retryMs, undefined, { signal: etcd.signal });
+    }
+  }
+
+  async #attempt(options: TrialOptions): Promise<number> {
+    const found = await this.#awaitTurn(options.synod);
+    if (found.changeover !== undefined && hasChangedOver(found)) return found.changeover.revision;
+    const copy = await this.#claim(options, found);
+    copy.onRestricted = (): never => {
+      throw new Refusal(restrictedNow);
+    };
+    try {
+      return await Promise.race([report(copy), this.#follow(options, copy)]);
+    } catch (error) {
+      if (error instanceof MigrationError && refusalCodes.includes(error.code)) await copy.restrict();
+      throw error;
+    }
+  }
+
+  /** Waits while a move, or another trial, has the copy. */
+  async #awaitTurn(synod: Endpoints): Promise<ApplyResponse> {
+    let quiet = { step: -1, sinceMs: 0 };
+    for (;;) {
+      const state = await importStateOf(synod);
+      const { source, lastStep } = state;
+      if (hasChangedOver(state)) return state;
+      if (isFencing(state) || source?.isMove === true)
+        this.#note('waiting: a migration has taken the copy over');
+      else if (source === undefined || source.claimStep === this.#claimStep) return state;
+      else if (lastStep !== quiet.step) {
+        if (quiet.step >= 0) this.#note('waiting: another command follows etcd');
+        quiet = { step: lastStep, sinceMs: performance.now() };
+      } else if (performance.now() - quiet.sinceMs >= standbyMs) return state;
+      await sleep(roundMs / 2, undefined, { signal: synod.signal });
+    }
+  }
+
+  async #claim(options: TrialOptions, found: ApplyResponse): Promise<Copy> {
+    if (!found.canFence) throw new Refusal('a trial needs state version 16; upgrade all replicas of Synod');
+    const sourceClusterId = await clusterIdOf(options.etcd);
+    if ((await respondingClusters(options.synod)).includes(sourceClusterId))
+      throw new Refusal('--from and --endpoints lead to the same cluster');
+    const obstacle = targetObstacle(found) ?? otherSource(found, sourceClusterId);
+    if (obstacle !== undefined) throw new Refusal(obstacle);
+    const restricts = await isRestricted(options);
+    if (restricts && !found.hasAccessFile && this.#isRestricted === undefined)
+      options.onNote(
+        'note: etcd restricts access, and Synod has no access file. Nobody can inspect the copy, and each new command imports it again',
+      );
+    const claim = { sourceClusterId, isMove: false, isRestricted: restricts, hasMismatch: this.#hasMismatch };
+    const copy = await Copy.take(options, found, claim);
+    this.#hasMismatch = false;
+    this.#claimStep = copy.claimStep;
+    // The snapshots that anyone could save contain the id of this run, which permits reads.
+    if (restricts && this.#isRestricted === false) throw new Refusal(restrictedNow);
+    this.#isRestricted = restricts;
+    return copy;
+  }
+
+  async #follow(options: TrialOptions, copy: Copy): Promise<never> {
+    if (await copy.canResume()) this.#note(`resuming after revision ${copy.revision}`);
+    else {
+      await copy.pause(Math.min(firstRetryMs * (2 ** this.#unprovenImports - 1), longestImportRetryMs));
+      this.#unprovenImports += 1;
+      this.#note('importing a snapshot of etcd');
+      await copy.importSnapshot();
+    }
+    await copy.catchUp('importing');
+    const keepUp = async (): Promise<never> => {
+      for (;;) {
+        await copy.pause(roundMs);
+        await copy.catchUp('following');
+      }
+    };
+    return Promise.race([keepUp(), this.#prove(options, copy)]);
+  }
+
+  /** Each replica has its own store, so they take turns. */
+  async #prove({ etcd, synod, proofIntervalMs }: TrialOptions, copy: Copy): Promise<never> {
+    for (;;)
+      for (const member of synod.members) {
+        try {
+          const { revision, keys } = await compareGently(etcd, member, copy);
+          await sendReport(copy, { revision, timeMs: Date.now() });
+          this.#proofCount += 1;
+          this.#unprovenImports = 0;
+          this.#note(`proven: ${member.name} has the same ${keys} keys as etcd in revision ${revision}`);
+          await copy.pause(proofIntervalMs);
+        } catch (error) {
+          if (!(error instanceof MigrationError) || error instanceof Mismatch) throw error;
+          this.#note(`warning: a comparison has failed: ${error.message}`);
+          await copy.pause(
+            Math.min(proofIntervalMs, error.code === 'OUT_OF_RANGE' ? Infinity : longestRetryMs),
+          );
+        }
+      }
+  }
+
+  /** A service runs for weeks, so it does not repeat itself. */
+  #note(text: string): void {
+    if (text !== this.#lastNote) this.options.onNote(text);
+    this.#lastNote = text;
+  }
+}
+
+const isFinal = (error: MigrationError): boolean =>
+  error instanceof Refusal || refusalCodes.includes(error.code);
+
+async function compareGently(
+  etcd: Endpoints,
+  member: Endpoints,
+  copy: Copy,
+): Promise<{ revision: number; keys: number }> {
+  let failure: unknown;
+  for (const restFactor of restFactors) {
+    const { revision } = copy;
+    try {
+      return { revision, keys: await compareKeys(etcd, member, revision, restFactor) };
+    } catch (error) {
+      if (!(error instanceof MigrationError) || error.code !== 'OUT_OF_RANGE') throw error;
+      failure = error;
+      await copy.pause(roundMs);
+    }
+  }
+  throw failure;
+}
+
+async function sendReport(copy: Copy, proof?: Proof): Promise<void> {
+  const lagRevisions = Math.max(0, (await copy.sourceRevision()) - copy.revision);
+  await copy.send({
+    kind: 'report',
+    isRestricted: false,
+    contact: { lagRevisions, timeMs: Date.now() },
+    proof,
+  });
+}
+
+/** The reports also show other runs that this one is alive, and end an attempt whose download hangs. */
+async function report(copy: Copy): Promise<never> {
+  for (;;) {
+    await sendReport(copy);
+    await copy.pause(reportIntervalMs);
+  }
+}

@@ -1,0 +1,101 @@
+/**
+ * Decides where the connections to a replica's relay go (R29). The local state can be behind, so a relay opens only after this process has
+ * passed a step through the log. From then on it needs no majority: no import can finish before this replica has closed it.
+ */
+
+import type { CancelSignal } from '../runtime/cancellation.js';
+import type { Clock } from '../runtime/clock.js';
+import type { Logger } from '../runtime/logger.js';
+import { hasChangedOver, isFencing } from '../state/changeover.js';
+import type { ImportAction } from '../state/import-steps.js';
+import type { ServiceBackend } from './service-backend.js';
+
+export type RelayMode = 'holding' | 'relaying' | 'serving';
+
+export interface RelayModeOptions {
+  readonly replica: Pick<
+    ServiceBackend,
+    'administration' | 'frontend' | 'identity' | 'stateChanged' | 'view'
+  >;
+  /** Absent without a relay. An earlier process of the replica may have had one, so it must still state that none is open. */
+  readonly relay: { setMode(mode: RelayMode): void } | undefined;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly closing: CancelSignal;
+}
+
+const retryMs = 100;
+
+export class RelayKeeper {
+  /** Whether the state has all that was decided before this process started. */
+  #isCurrent = false;
+  #isProposing = false;
+  #isUnusable = false;
+
+  constructor(private readonly options: RelayModeOptions) {}
+
+  start(): void {
+    this.options.replica.stateChanged.add(this.#update);
+    this.#update();
+  }
+
+  /** Runs in the turn in which the state has changed, so a relay is closed before that is proposed. */
+  readonly #update = (): void => {
+    const { relay, closing } = this.options;
+    if (closing.aborted) return;
+    relay?.setMode(this.#mode());
+    const action = this.#isProposing ? undefined : this.#dueAction();
+    if (action !== undefined) void this.#propose(action);
+  };
+
+  get #isListed(): boolean {
+    const { administration, identity } = this.options.replica;
+    return administration.relays?.replicaIds.includes(identity.replica) === true;
+  }
+
+  /** Only a store that has taken over from etcd is served, because clients would take any other for etcd's data. */
+  #mode(): RelayMode {
+    const { administration } = this.options.replica;
+    const { freeze } = administration;
+    if (freeze !== undefined) return freeze.successorClusterId === undefined ? 'holding' : 'relaying';
+    if (hasChangedOver(administration)) return 'serving';
+    return this.#isCurrent && this.#isListed && !isFencing(administration) ? 'relaying' : 'holding';
+  }
+
+  #dueAction(): ImportAction | undefined {
+    const { replica, relay } = this.options;
+    const { administration } = replica;
+    const { changeover, freeze } = administration;
+    if (changeover !== undefined && isFencing(administration))
+      return this.#isListed
+        ? { kind: 'close-relay', replicaId: replica.identity.replica, alarmId: changeover.alarmId }
+        : undefined;
+    if (relay === undefined || this.#isUnusable || freeze !== undefined || hasChangedOver(administration))
+      return undefined;
+    if ((this.#isCurrent && this.#isListed) || !replica.view().hasChangeovers) return undefined;
+    return { kind: 'open-relay', replicaId: replica.identity.replica };
+  }
+
+  async #propose(action: ImportAction): Promise<void> {
+    const { replica, clock, logger, closing } = this.options;
+    this.#isProposing = true;
+    try {
+      const step = { kind: 'import', run: 'relay', number: 0, action } as const;
+      const result = await replica.frontend.propose(step, { signal: closing });
+      this.#isCurrent = true;
+      const problem = result.kind === 'administered' ? result.problem : undefined;
+      if (problem !== undefined && !replica.administration.isImporting && this.#mode() === 'holding') {
+        this.#isUnusable = true;
+        logger.error(
+          'relay-unusable',
+          'the relay serves no client, because this cluster has data that no migration with a fence has brought',
+        );
+      }
+    } catch {
+      // Both steps are safe to repeat.
+      await clock.sleep(retryMs, closing);
+    }
+    this.#isProposing = false;
+    this.#update();
+  }
+}

@@ -1,0 +1,127 @@
+import { connect, type Socket } from 'node:net';
+import { pipeline } from 'node:stream';
+import { descriptorLimit } from '../nodejs/descriptors.js';
+import type { RelayMode } from '../replica/relay-mode.js';
+import { formatAddress, type Address } from '../rpc/address.js';
+import type { Gate } from '../rpc/server.js';
+import { errorMessage } from '../runtime/errors.js';
+import type { Logger } from '../runtime/logger.js';
+
+export interface RelayConfig {
+  readonly listen: Address;
+  /** Whether the replica uses TLS there once it serves. Until then, etcd's TLS passes through. */
+  readonly hasTls: boolean;
+  readonly target: Address;
+}
+
+/** gRPC gives up a connection after this time, and a held socket does not report that. */
+const holdLimitMs = 20_000;
+const connectLimitMs = 5000;
+const keepAliveMs = 30_000;
+/** Of the descriptors of the process. A relayed connection takes two. */
+const connectionPart = 0.3;
+
+const modeTexts: Readonly<Record<RelayMode, string>> = {
+  holding: 'the relay holds new connections',
+  relaying: 'the relay passes its connections on to etcd',
+  serving: 'the relay passes its connections on to this replica',
+};
+
+/**
+ * An address for clients that leads to etcd or to this replica, whichever accepts writes. In between, connections wait, because a refusal
+ * would start the backoff of their clients.
+ */
+export class Relay {
+  #mode: RelayMode = 'holding';
+  /** Each with the function that passes it to this replica. */
+  readonly #held = new Map<Socket, { readonly serve: () => void; readonly timer: NodeJS.Timeout }>();
+  /** The sockets of the present mode, on both sides. */
+  readonly #passed = new Set<Socket>();
+  readonly #connectionLimit = Math.floor(connectionPart * descriptorLimit());
+
+  constructor(
+    private readonly target: Address,
+    private readonly logger: Logger,
+  ) {}
+
+  readonly admit: Gate = (socket, serve) => {
+    socket.on('error', () => socket.destroy());
+    if (this.#mode !== 'serving' && this.#held.size + this.#passed.size / 2 >= this.#connectionLimit) {
+      const details = { kind: 'relay', connections: this.#connectionLimit };
+      this.logger.warn(
+        'connection-limit-reached',
+        'connection limit reached; new connections are refused',
+        details,
+      );
+      socket.destroy();
+    } else if (this.#mode === 'holding') this.#hold(socket, serve);
+    else this.#pass(socket, serve);
+  };
+
+  /** No byte of an earlier connection passes after this call. */
+  setMode(mode: RelayMode): void {
+    if (mode === this.#mode) return;
+    this.#mode = mode;
+    this.logger.info('relay-changed', modeTexts[mode], { mode, target: formatAddress(this.target) });
+    for (const socket of this.#passed) socket.destroy();
+    this.#passed.clear();
+    if (mode === 'holding') return;
+    for (const [socket, { serve }] of this.#held) {
+      this.#release(socket);
+      if (!socket.destroyed) this.#pass(socket, serve);
+    }
+  }
+
+  /** The server ends the connections that it has got. */
+  close(): void {
+    for (const socket of this.#held.keys()) socket.destroy();
+    if (this.#mode === 'relaying') for (const socket of this.#passed) socket.destroy();
+  }
+
+  #hold(socket: Socket, serve: () => void): void {
+    this.#held.set(socket, { serve, timer: setTimeout(() => socket.destroy(), holdLimitMs) });
+    socket.once('close', () => this.#release(socket));
+  }
+
+  #release(socket: Socket): void {
+    clearTimeout(this.#held.get(socket)?.timer);
+    this.#held.delete(socket);
+  }
+
+  #pass(socket: Socket, serve: () => void): void {
+    this.#track(socket);
+    if (this.#mode === 'serving') {
+      serve();
+      return;
+    }
+    const etcd = this.#connect();
+    this.#track(etcd);
+    for (const side of [socket, etcd]) side.setNoDelay().setKeepAlive(true, keepAliveMs);
+    const onEnd = (error: Error | null): void => {
+      if (error) for (const side of [socket, etcd]) side.destroy();
+    };
+    pipeline(socket, etcd, onEnd);
+    pipeline(etcd, socket, onEnd);
+  }
+
+  #connect(): Socket {
+    const { target, logger } = this;
+    const socket = target.kind === 'unix' ? connect(target.path) : connect(target.port, target.host);
+    const timer = setTimeout(() => socket.destroy(new Error('no response in time')), connectLimitMs);
+    const onError = (error: Error): void =>
+      logger.warn('relay-failed', 'the relay cannot connect to etcd', {
+        target: formatAddress(target),
+        error: errorMessage(error),
+      });
+    socket.once('error', onError).once('close', () => clearTimeout(timer));
+    return socket.once('connect', () => {
+      clearTimeout(timer);
+      socket.off('error', onError);
+    });
+  }
+
+  #track(socket: Socket): void {
+    this.#passed.add(socket);
+    socket.once('close', () => this.#passed.delete(socket));
+  }
+}
