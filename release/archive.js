@@ -1,6 +1,15 @@
 // Writes the archive, its unpacked tree and SHA256SUMS to build/release. docs/install.md describes the tree.
-import { cpSync, existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
-import { join, relative, resolve } from 'node:path';
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
+import { dirname, join, relative, resolve } from 'node:path';
 import { filesIn, licenseFilesIn, noticeOf, run } from './tools.js';
 
 const jsonIn = (path) => JSON.parse(readFileSync(path, 'utf8'));
@@ -75,6 +84,21 @@ function addLicenses() {
   copy('release/licenses/README.txt', 'licenses/README.txt');
 }
 
+/** The manual also links to source files, which the archive lacks. */
+function removeDeadLinks() {
+  const pages = ['docs', 'deploy'].flatMap((folder) =>
+    readdirSync(join(tree, folder), { recursive: true }).map((path) => join(folder, path)),
+  );
+  for (const page of ['README.md', 'CHANGELOG.md', ...pages].filter((path) => path.endsWith('.md'))) {
+    const path = join(tree, page);
+    const keepIfAlive = (link, text, target) => (existsSync(join(dirname(path), target)) ? link : text);
+    writeFileSync(
+      path,
+      readFileSync(path, 'utf8').replaceAll(/\[([^\][]+)\]\(([^#():]+)(?:#[^()]*)?\)/g, keepIfAlive),
+    );
+  }
+}
+
 function pack() {
   // When root unpacks an archive, tar restores its owners and modes.
   run('chmod', ['-R', 'u=rwX,go=rX,a-s', tree]);
@@ -94,5 +118,6 @@ removeUnusedFiles();
 replaceCodeCache();
 addCommands();
 addLicenses();
+removeDeadLinks();
 pack();
 console.log(relative('.', `${tree}.tar.gz`));

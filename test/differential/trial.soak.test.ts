@@ -56,6 +56,7 @@ for (const [version, program] of [
     const pageOfKeys = async (token?: string) => {
       const headers = {
         'content-type': 'application/json',
+        'synod-page': '1',
         ...(token && { authorization: `Bearer ${token}` }),
       };
       const body = JSON.stringify({ prefix: '', openFolders: [], changesAfter: 0 });

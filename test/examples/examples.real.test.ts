@@ -26,6 +26,10 @@ describe('examples', () => {
     expect(output).to.equal('greeting: hello, world\nhash chain grew from: ""\nmissing: undefined\n');
   });
 
+  it('generated-client.mjs writes and reads through the generated stub', async () => {
+    expect(await run('generated-client', cluster.endpoints[0]!)).to.equal('hello, world\n');
+  });
+
   const children: ChildProcess[] = [];
   afterEach(() => children.splice(0).forEach((child) => child.kill()));
 

@@ -29,6 +29,7 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
   ],
   'docs/shard-recovery.md': [{ command: '', notRun: 'test/api/shards/restore.real follows these runbooks' }],
   'README.md': [
+    { command: '--engine paxos', ready },
     { command: 'make run', ready },
     { command: /8101/, notRun: 'docs/shards.md has the same commands' },
     { command: 'KVService/Get', prints: /"value": "hello"/ },
@@ -80,8 +81,14 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
       ready: listening,
     },
     {
-      command: /migrate --(fence|abort|confirm)/,
+      command: /migrate --(fence|abort|confirm)|migrate-back .*--snapshot/,
       notRun: 'test/differential/fence.soak runs it beside etcd',
+    },
+    { command: 'migrate --follow', notRun: 'test/differential/trial.soak runs it beside etcd' },
+    {
+      command: 'migrate-back',
+      before: 'kill $(pid_at 2379); while [ -n "$(pid_at 2379)" ]; do sleep 0.1; done',
+      prints: /^keys +1$/m,
     },
     { command: /migrate .*3379$/, append: '<<< ""', prints: /^keys +1$/m },
     { command: 'save etcd.db', after: 'kill $(pid_at 2379); wait $old; true' },
