@@ -203,9 +203,11 @@ export const describeFence = (version: string, program: readonly string[], resto
     async function expectNoLoss(final?: CallMethod) {
       const call = final ?? (await atSynod());
       await moved?.expectLinearizable(call);
+      // A restored etcd keeps accepting writes during the read.
+      const expected = [...acknowledged];
       const { kvs } = await call(KVService.range, range('written/', 'written0'));
       const present = new Set(kvs.map(({ key }) => key.toString()));
-      expect(acknowledged.filter((key) => !present.has(key))).to.deep.equal([]);
+      expect(expected.filter((key) => !present.has(key))).to.deep.equal([]);
       expect(acknowledged.length).to.be.above(10);
     }
 
