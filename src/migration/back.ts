@@ -204,14 +204,13 @@ export class Return {
   /** Only a member that was restored from a snapshot of this freeze has its alarm. */
   async #awaitAlarm(etcd: Endpoints, alarmId: string): Promise<void> {
     const { synod, onNote } = this.options;
-    let isThawed = false;
+    const isThawed = async (): Promise<boolean> => (await this.#state()).freeze?.alarmId !== alarmId;
     const check = async (): Promise<boolean> => {
-      isThawed = (await this.#state()).freeze?.alarmId !== alarmId;
-      if (isThawed || (await hasAlarm(etcd, alarmId))) return true;
+      if ((await isThawed()) || (await hasAlarm(etcd, alarmId))) return true;
       throw new MigrationError(`${etcd.name} was not restored from this snapshot, or its alarm was disarmed`);
     };
     await poll(check, (text) => onNote(`waiting: ${text}`), synod.signal);
-    if (isThawed) throw new MigrationError('another command has thawed Synod');
+    if (await isThawed()) throw new MigrationError('another command has thawed Synod');
   }
 
   /** A restore can bump the revision, so each cluster is read at its own. */

@@ -170,7 +170,7 @@ export class RandomLog {
             kind: 'abort',
             alarmId: '2',
           },
-          this.#pick<ImportAction>(
+          this.#pick<ImportAction[]>(
             {
               kind: 'claim',
               sourceClusterId: '1',

@@ -2,7 +2,7 @@ import { credentials } from '@grpc/grpc-js';
 import { expect } from 'chai';
 import { KVService } from '../../../gen/etcdserverpb/rpc.js';
 import { PaxosPeerServiceClient, type PrepareResponse } from '../../../gen/synod/paxos/v1/paxos.js';
-import { Header } from '../../../gen/synod/peer/v1/peer.js';
+import { Header } from '../../../gen/synod/peer/v1/header.js';
 import { put } from '../../api/etcd/etcd-client.js';
 import { startLocalCluster } from '../../support/local-cluster.js';
 import { callAt } from '../../support/users.js';
