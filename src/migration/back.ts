@@ -14,13 +14,13 @@ import type { OpenFile } from '../runtime/files.js';
 import { holdsLeases } from '../state/changeover.js';
 import type { FreezeAction } from '../state/import-steps.js';
 import { clearAlarm, foreignAlarm, hasAlarm, rejectsWrites } from './alarm.js';
+import { compareKeys } from './compare.js';
 import { importStateOf, sendStep, type Clusters } from './copy.js';
 import { MigrationError, poll, withOwnSignal, type Endpoints } from './endpoints.js';
 import { compareLeases, keepLeasesAlive } from './leases.js';
 import type { Rehearsal } from './rehearsal.js';
 import {
   clusterIdOf,
-  compareKeys,
   grantedSecondsOf,
   headerOf,
   leaseIdsOf,
@@ -114,7 +114,7 @@ export class Return {
     const state = await this.#state();
     const obstacles = obstaclesOf(state);
     if (state.freeze !== undefined) obstacles.push('Synod is already frozen');
-    else if ((await respondingClusters(etcd)).length > 0) obstacles.push(etcdResponds);
+    else if ((await respondingClusters(etcd, true)).length > 0) obstacles.push(etcdResponds);
     const notes = [
       "the pause also includes the restore by etcd's tool, and the start of etcd",
       'sessions and login tokens do not return: a write that a client retries across the pause can run twice',
@@ -222,7 +222,7 @@ export class Return {
     const { clusterId, revision } = await headerOf(etcd);
     if (revision < (await revisionOf(synod)))
       throw new MigrationError('etcd has a lower revision than Synod');
-    const keys = await compareKeys(synod, etcd, 0);
+    const keys = await compareKeys(etcd, synod, 0);
     await compareLeases(etcd, grantedSeconds, [...grantedSeconds.keys()]);
     if ((await namesOf(synod)) !== (await namesOf(etcd)))
       throw new MigrationError('the clusters have different users or roles');
@@ -255,6 +255,7 @@ export class Return {
   }
 
   async #checkNoEtcd(): Promise<void> {
-    if ((await respondingClusters(this.options.etcd)).length > 0) throw new MigrationError(etcdResponds);
+    if ((await respondingClusters(this.options.etcd, true)).length > 0)
+      throw new MigrationError(etcdResponds);
   }
 }

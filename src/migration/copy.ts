@@ -7,9 +7,10 @@ import type { ImportAction } from '../state/import-steps.js';
 import type { ImportedChange } from '../state/mvcc/import.js';
 import { initialCounters } from '../state/mvcc/store.js';
 import { Backlog } from './backlog.js';
+import { compareKeys } from './compare.js';
 import { MigrationError, Mismatch, type Endpoints } from './endpoints.js';
 import { CopiedLeases } from './leases.js';
-import { compactRevisionOf, compareKeys, headerOf, isReadable, revisionOf } from './reads.js';
+import { compactRevisionOf, headerOf, isReadable, revisionOf } from './reads.js';
 import { hasAuth, withSnapshot } from './source.js';
 
 type CopyPhase = 'importing' | 'following' | 'comparing' | 'waiting' | 'fencing';

@@ -9,10 +9,10 @@ import { initialAuth, type Auth } from '../state/auth/auth.js';
 import { ChangeoverPhase, hasChangedOver, isFencing, type Changeover } from '../state/changeover.js';
 import { clearAlarm, foreignAlarm, hasAlarm, raiseAlarm, rejectsWrites } from './alarm.js';
 import { Copy, importStateOf, isRestricted, sendStep, type MigrationOptions } from './copy.js';
-import { MigrationError, Mismatch, withOwnSignal } from './endpoints.js';
+import { MigrationError, Mismatch, withOwnSignal, type Endpoints } from './endpoints.js';
 import { confirmStopped, watchUntilConfirmed } from './hold.js';
 import { keepLeasesAlive } from './leases.js';
-import { otherSource, targetObstacle, type Migrated } from './migration.js';
+import { isFrozen, otherSource, targetObstacle, type Migrated } from './migration.js';
 import { clusterIdOf, leaseIdsOf, overdueLeases, respondingClusters, revisionOf } from './reads.js';
 import { currentAuth, hasAuth, hasAuthChanged } from './source.js';
 
@@ -53,6 +53,9 @@ export const cannotFence = 'a fence and an abort need state version 16; upgrade 
 export const needsCredentials =
   "etcd's authentication will apply in Synod once it opens; give --user or --cert of a user with the role root";
 
+export const locksClientsOut =
+  "Synod's access file would lock out etcd's clients, which need no user now; restart Synod without --access";
+
 export class FencedMigration {
   standing: Standing = 'unchanged';
 
@@ -65,7 +68,7 @@ export class FencedMigration {
    * @throws MigrationError
    */
   async run(checkNewAttempt: () => void): Promise<Migrated | Pick<Migrated, 'revision'>> {
-    const state = await importStateOf(this.options.synod);
+    const state = await unfrozenStateOf(this.options.synod);
     const moved = hasChangedOver(state) ? undefined : await this.#move(state, checkNewAttempt);
     const changeover = moved?.changeover ?? state.changeover;
     if (changeover === undefined) throw new MigrationError('Synod has no record of the fence');
@@ -105,7 +108,7 @@ export class FencedMigration {
 
   /** Ends the hold on the imported leases. Returns the revision at which Synod opened. @throws MigrationError */
   async confirm(): Promise<number> {
-    const state = await importStateOf(this.options.synod);
+    const state = await unfrozenStateOf(this.options.synod);
     const { changeover } = state;
     if (changeover === undefined || !hasChangedOver(state))
       throw new MigrationError('there is nothing to confirm: no migration with --fence has opened Synod');
@@ -182,7 +185,9 @@ export class FencedMigration {
     if (auth.isEnabled && !hasCredentials) throw new MigrationError(needsCredentials);
     await this.#checkNoForeignAlarm();
     await this.#shortenLag(copy);
-    const [silent] = (await importStateOf(synod)).silentRelays;
+    const { silentRelays, hasAccessFile } = await importStateOf(synod);
+    if (hasAccessFile && !auth.isEnabled) throw new MigrationError(locksClientsOut);
+    const [silent] = silentRelays;
     if (silent !== undefined) throw new MigrationError(silentRelay(silent));
     return { keys, auth };
   }
@@ -286,6 +291,12 @@ export class FencedMigration {
     const problem = await foreignAlarm(this.options.etcd, alarmId);
     if (problem !== undefined) throw new MigrationError(problem);
   }
+}
+
+async function unfrozenStateOf(synod: Endpoints): Promise<ApplyResponse> {
+  const state = await importStateOf(synod);
+  if (state.freeze !== undefined) throw new MigrationError(isFrozen);
+  return state;
 }
 
 /** Whether the attempt with this alarm can never finish. Only an abort lets another attempt replace its record. */

@@ -52,7 +52,12 @@ export async function watchUntilConfirmed(
 
 /** A member that does not respond may just be restarting, so only the operator can confirm. One that responds proves the operator wrong. */
 export async function confirmStopped(clusters: Clusters, { sourceClusterId }: Changeover): Promise<void> {
-  if ((await respondingClusters(clusters.etcd)).includes(sourceClusterId))
+  const ids = await respondingClusters(clusters.etcd, true);
+  if (ids.includes(sourceClusterId))
     throw new MigrationError('etcd still responds; stop all of its members first');
+  if (ids.length > 0)
+    throw new MigrationError(
+      'another cluster responds at --from, so nothing shows that etcd is stopped; name addresses that only etcd has had',
+    );
   await sendStep(clusters, 0, { kind: 'confirm' });
 }

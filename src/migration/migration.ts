@@ -20,8 +20,11 @@ export interface Migrated {
 /** etcd must have no write for this long before Synod opens. */
 const quietMs = 1000;
 
+export const isFrozen = '`synod migrate-back` has closed Synod; for another move, start a new cluster';
+
 /** Describes why a new import cannot begin; undefined if it can. */
 export function targetObstacle(state: ApplyResponse): string | undefined {
+  if (state.freeze !== undefined) return isFrozen;
   if (isFencing(state))
     return 'an unfinished migration has fenced etcd; run the command with --fence or --abort';
   return state.canBegin

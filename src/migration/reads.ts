@@ -1,4 +1,3 @@
-import { setTimeout as sleep } from 'node:timers/promises';
 import {
   KVService,
   LeaseService,
@@ -6,14 +5,11 @@ import {
   RangeRequest,
   type ResponseHeader,
 } from '../../gen/etcdserverpb/rpc.js';
-import type { KeyValue } from '../../gen/mvccpb/kv.js';
-import { MigrationError, Mismatch, type Endpoints } from './endpoints.js';
+import { MigrationError, type Endpoints } from './endpoints.js';
 
 export const zeroByte = Buffer.alloc(1);
-const plainRange = { ...RangeRequest.decode(Buffer.alloc(0)), key: zeroByte };
-const pageBytes = 4 * 1024 * 1024;
+export const plainRange = { ...RangeRequest.decode(Buffer.alloc(0)), key: zeroByte };
 const concurrentCalls = 64;
-const workMs = 100;
 
 /** The header of a linearizable read. */
 export async function headerOf(cluster: Endpoints): Promise<ResponseHeader> {
@@ -60,76 +56,9 @@ export async function compactRevisionOf(
 }
 
 /** Asks each endpoint once, and returns the cluster ids of those that respond. */
-export async function respondingClusters(cluster: Endpoints): Promise<string[]> {
-  const responses = await cluster.callEach(MaintenanceService.status, {});
+export async function respondingClusters(cluster: Endpoints, isStrict = false): Promise<string[]> {
+  const responses = await cluster.callEach(MaintenanceService.status, {}, isStrict);
   return responses.map(({ header }) => String(header?.clusterId));
-}
-
-/** Pages are as large as a message allows, because a server counts all remaining keys for each. */
-async function* allKeys(cluster: Endpoints, revision: number): AsyncGenerator<KeyValue, undefined> {
-  let [key, limit] = [zeroByte, 1000];
-  for (;;) {
-    const request = {
-      ...plainRange,
-      key,
-      rangeEnd: zeroByte,
-      limit: BigInt(limit),
-      revision: BigInt(revision),
-    };
-    const page = await cluster.call(KVService.range, request).catch((error: unknown) => {
-      if (limit > 1 && error instanceof MigrationError && error.code === 'RESOURCE_EXHAUSTED')
-        return undefined;
-      throw error;
-    });
-    if (page === undefined) {
-      limit = Math.ceil(limit / 8);
-      continue;
-    }
-    yield* page.kvs;
-    const last = page.kvs.at(-1);
-    if (!page.more || last === undefined) return;
-    key = Buffer.concat([last.key, zeroByte]);
-    const bytes = page.kvs.reduce((sum, kv) => sum + kv.key.length + kv.value.length + 32, 0);
-    limit = Math.ceil(limit * Math.min(4, pageBytes / bytes));
-  }
-}
-
-const numbers = ['createRevision', 'modRevision', 'version', 'lease'] as const;
-
-/**
- * Returns the number of keys.
- * @param revision 0 for the latest, of clusters that accept no writes
- * @param restFactor for how many times the duration of its reads the comparison pauses
- * @throws Mismatch unless both clusters have the same keys
- */
-export async function compareKeys(
-  source: Endpoints,
-  target: Endpoints,
-  revision: number,
-  restFactor = 0,
-): Promise<number> {
-  const [expected, actual] = [allKeys(source, revision), allKeys(target, revision)];
-  let startMs = performance.now();
-  for (let count = 0; ; count += 1) {
-    if (restFactor > 0 && performance.now() - startMs > workMs) {
-      await sleep(restFactor * (performance.now() - startMs), undefined, { signal: source.signal });
-      startMs = performance.now();
-    }
-    const [{ value: one }, { value: other }] = await Promise.all([expected.next(), actual.next()]);
-    const either = one ?? other;
-    if (either === undefined) return count;
-    const isSame =
-      one &&
-      other &&
-      one.key.equals(other.key) &&
-      one.value.equals(other.value) &&
-      numbers.every((field) => one[field] === other[field]);
-    if (isSame === true) continue;
-    // If one cluster lacks a key, it is the lower one.
-    const { key } = other !== undefined && other.key.compare(either.key) < 0 ? other : either;
-    const place = revision === 0 ? '' : ` in revision ${revision}`;
-    throw new Mismatch(`the clusters differ at the key ${JSON.stringify(key.toString())}${place}`);
-  }
 }
 
 export async function forEachConcurrently<Item>(

@@ -9,11 +9,12 @@ import { defaultSessionParameters } from '../state/limits.js';
 import { KeyValueStateMachine } from '../state/machine.js';
 import { usedBytes } from '../state/quota.js';
 import { foreignAlarm } from './alarm.js';
+import { compareKeys } from './compare.js';
 import { importStateOf } from './copy.js';
 import { MigrationError } from './endpoints.js';
-import { cannotFence, needsCredentials, silentRelay, type FenceOptions } from './fenced.js';
+import { cannotFence, locksClientsOut, needsCredentials, silentRelay, type FenceOptions } from './fenced.js';
 import { needsFence, otherSource, targetObstacle } from './migration.js';
-import { clusterIdOf, compareKeys, grantedSecondsOf, leaseIdsOf, revisionOf } from './reads.js';
+import { clusterIdOf, grantedSecondsOf, leaseIdsOf, revisionOf } from './reads.js';
 import { withSnapshot } from './source.js';
 
 export interface Rehearsal {
@@ -64,16 +65,15 @@ export async function rehearse(
   withFence: boolean,
 ): Promise<Rehearsal> {
   const startMs = performance.now();
-  const { figures, obstacles, notes } = await withSnapshot(
+  const { figures, obstacles, notes, hasAuth } = await withSnapshot(
     etcd,
     (bytes) => onProgress({ phase: 'downloading', bytes }),
     async (database) => {
       const converted = await convert(database, scratch, etcd.signal);
-      if (withFence && !hasCredentials && (await database.auth()).isEnabled)
-        converted.obstacles.push(needsCredentials);
-      return converted;
+      return { ...converted, hasAuth: (await database.auth()).isEnabled };
     },
   );
+  if (withFence && hasAuth && !hasCredentials) obstacles.push(needsCredentials);
   const alarm = withFence ? await foreignAlarm(etcd) : undefined;
   if (alarm !== undefined) obstacles.push(alarm);
   const importedMs = performance.now();
@@ -88,6 +88,7 @@ export async function rehearse(
     const obstacle = targetObstacle(state);
     if (obstacle !== undefined) obstacles.push(obstacle);
     if (withFence && !state.canFence) obstacles.push(cannotFence);
+    if (state.hasAccessFile && !hasAuth) (withFence ? obstacles : notes).push(locksClientsOut);
     const other = withFence ? otherSource(state, await clusterIdOf(etcd)) : undefined;
     if (other !== undefined) obstacles.push(other);
     if (withFence) obstacles.push(...state.silentRelays.map(silentRelay));

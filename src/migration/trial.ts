@@ -7,10 +7,11 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { ApplyResponse, Proof } from '../../gen/synod/admin/v1/admin.js';
 import type { CallCode } from '../rpc/call-error.js';
 import { hasChangedOver, isFencing } from '../state/changeover.js';
+import { compareKeys } from './compare.js';
 import { Copy, importStateOf, isRestricted, type MigrationOptions } from './copy.js';
 import { MigrationError, Mismatch, withOwnSignal, type Endpoints } from './endpoints.js';
-import { otherSource, targetObstacle } from './migration.js';
-import { clusterIdOf, compareKeys, respondingClusters } from './reads.js';
+import { isFrozen, otherSource, targetObstacle } from './migration.js';
+import { clusterIdOf, respondingClusters } from './reads.js';
 
 export interface TrialOptions extends MigrationOptions {
   readonly proofIntervalMs: number;
@@ -34,8 +35,8 @@ const reportIntervalMs = 1500;
 const standbyMs = 4000;
 const firstRetryMs = 1000;
 const longestRetryMs = 5000;
-/** A snapshot loads etcd, so an import that keeps failing is repeated ever more rarely. */
-const longestImportRetryMs = 3_600_000;
+/** Snapshots and old changes load etcd, so an attempt that keeps failing after it has fetched them is repeated ever more rarely. */
+const longestLoadRetryMs = 3_600_000;
 /** A comparison rests for three quarters of the time, and less after a compaction has overtaken it. */
 const restFactors = [3, 1, 0];
 
@@ -49,6 +50,8 @@ export class Trial {
   #unprovenImports = 0;
   #claimStep: number | undefined;
   #proofCount = 0;
+  /** When the copy last advanced, or was current. */
+  #progress: { readonly revision: number; readonly timeMs: number } | undefined;
   #lastNote = '';
 
   constructor(private readonly options: TrialOptions) {}
@@ -56,7 +59,7 @@ export class Trial {
   /** Returns the revision at which a migration with a fence has opened Synod. @throws MigrationError */
   async run(): Promise<number> {
     const { etcd, synod } = this.options;
-    for (let retryMs = firstRetryMs; ; retryMs = Math.min(2 * retryMs, longestRetryMs)) {
+    for (let retryMs = firstRetryMs; ; retryMs *= 2) {
       const proofCount = this.#proofCount;
       try {
         return await withOwnSignal(etcd.signal, (signal) =>
@@ -66,6 +69,10 @@ export class Trial {
         etcd.signal.throwIfAborted();
         if (!(error instanceof MigrationError) || isFinal(error)) throw error;
         this.#hasMismatch ||= error instanceof Mismatch;
+        retryMs = Math.min(
+          retryMs,
+          error.message.includes('exceeds the quota') ? longestLoadRetryMs : longestRetryMs,
+        );
         this.#note(`warning: ${error.message}; ${this.#hasMismatch ? 'importing again' : 'retrying'}`);
       }
       if (this.#proofCount > proofCount) retryMs = firstRetryMs;
@@ -81,7 +88,7 @@ export class Trial {
       throw new Refusal(restrictedNow);
     };
     try {
-      return await Promise.race([report(copy), this.#follow(options, copy)]);
+      return await Promise.race([this.#keepReporting(copy), this.#follow(options, copy)]);
     } catch (error) {
       if (error instanceof MigrationError && refusalCodes.includes(error.code)) await copy.restrict();
       throw error;
@@ -94,6 +101,7 @@ export class Trial {
     for (;;) {
       const state = await importStateOf(synod);
       const { source, lastStep } = state;
+      if (state.freeze !== undefined) throw new Refusal(isFrozen);
       if (hasChangedOver(state)) return state;
       if (isFencing(state) || source?.isMove === true)
         this.#note('waiting: a migration has taken the copy over');
@@ -108,7 +116,24 @@ export class Trial {
 
   async #claim(options: TrialOptions, found: ApplyResponse): Promise<Copy> {
     if (!found.canFence) throw new Refusal('a trial needs state version 16; upgrade all replicas of Synod');
-    const sourceClusterId = await clusterIdOf(options.etcd);
+    const sourceClusterId = await clusterIdOf(options.etcd).catch(async (error: unknown) => {
+      const { source } = found;
+      // etcd has enabled its authentication while no command ran.
+      if (error instanceof MigrationError && isFinal(error) && source?.isRestricted === false) {
+        const claim = {
+          sourceClusterId: source.clusterId,
+          isMove: false,
+          isRestricted: true,
+          hasMismatch: false,
+        };
+        await Copy.take(options, found, claim);
+      }
+      throw error;
+    });
+    this.#progress ??= {
+      revision: found.copiedRevision,
+      timeMs: found.source?.contact?.timeMs ?? Date.now(),
+    };
     if ((await respondingClusters(options.synod)).includes(sourceClusterId))
       throw new Refusal('--from and --endpoints lead to the same cluster');
     const obstacle = targetObstacle(found) ?? otherSource(found, sourceClusterId);
@@ -116,7 +141,7 @@ export class Trial {
     const restricts = await isRestricted(options);
     if (restricts && !found.hasAccessFile && this.#isRestricted === undefined)
       options.onNote(
-        'note: etcd restricts access, and Synod has no access file. Nobody can inspect the copy, and each new command imports it again',
+        'note: etcd restricts access, and Synod has no access file. No client can inspect the copy, and each new command imports it again',
       );
     const claim = { sourceClusterId, isMove: false, isRestricted: restricts, hasMismatch: this.#hasMismatch };
     const copy = await Copy.take(options, found, claim);
@@ -131,7 +156,7 @@ export class Trial {
   async #follow(options: TrialOptions, copy: Copy): Promise<never> {
     if (await copy.canResume()) this.#note(`resuming after revision ${copy.revision}`);
     else {
-      await copy.pause(Math.min(firstRetryMs * (2 ** this.#unprovenImports - 1), longestImportRetryMs));
+      await copy.pause(Math.min(firstRetryMs * (2 ** this.#unprovenImports - 1), longestLoadRetryMs));
       this.#unprovenImports += 1;
       this.#note('importing a snapshot of etcd');
       await copy.importSnapshot();
@@ -152,7 +177,7 @@ export class Trial {
       for (const member of synod.members) {
         try {
           const { revision, keys } = await compareGently(etcd, member, copy);
-          await sendReport(copy, { revision, timeMs: Date.now() });
+          await this.#report(copy, { revision, timeMs: Date.now() });
           this.#proofCount += 1;
           this.#unprovenImports = 0;
           this.#note(`proven: ${member.name} has the same ${keys} keys as etcd in revision ${revision}`);
@@ -165,6 +190,22 @@ export class Trial {
           );
         }
       }
+  }
+
+  async #report(copy: Copy, proof?: Proof): Promise<void> {
+    const lagRevisions = Math.max(0, (await copy.sourceRevision()) - copy.revision);
+    if (lagRevisions === 0 || this.#progress?.revision !== copy.revision)
+      this.#progress = { revision: copy.revision, timeMs: Date.now() };
+    const contact = { lagRevisions, timeMs: this.#progress.timeMs };
+    await copy.send({ kind: 'report', isRestricted: false, contact, proof });
+  }
+
+  /** The reports also show other runs that this one is alive, and end an attempt whose download hangs. */
+  async #keepReporting(copy: Copy): Promise<never> {
+    for (;;) {
+      await this.#report(copy);
+      await copy.pause(reportIntervalMs);
+    }
   }
 
   /** A service runs for weeks, so it does not repeat itself. */
@@ -194,22 +235,4 @@ async function compareGently(
     }
   }
   throw failure;
-}
-
-async function sendReport(copy: Copy, proof?: Proof): Promise<void> {
-  const lagRevisions = Math.max(0, (await copy.sourceRevision()) - copy.revision);
-  await copy.send({
-    kind: 'report',
-    isRestricted: false,
-    contact: { lagRevisions, timeMs: Date.now() },
-    proof,
-  });
-}
-
-/** The reports also show other runs that this one is alive, and end an attempt whose download hangs. */
-async function report(copy: Copy): Promise<never> {
-  for (;;) {
-    await sendReport(copy);
-    await copy.pause(reportIntervalMs);
-  }
 }

@@ -122,7 +122,7 @@ export class MemoryPlan {
     private readonly heapBytes: number,
     memoryBytes = Infinity,
   ) {
-    this.#scaleBytes = heapBytes;
+    this.#scaleBytes = Math.min(heapBytes, memoryBytes);
     while (this.#scaleBytes > referenceHeapBytes && this.usualPeakBytes > memoryBytes)
       this.#scaleBytes = Math.max(referenceHeapBytes, 0.95 * this.#scaleBytes);
   }

@@ -18,6 +18,8 @@ export interface RelayConfig {
 const holdLimitMs = 20_000;
 const connectLimitMs = 5000;
 const keepAliveMs = 30_000;
+/** Two pipelines share each socket, and Node.js would warn of their listeners. */
+const listenerLimit = 24;
 /** Of the descriptors of the process. A relayed connection takes two. */
 const connectionPart = 0.3;
 
@@ -96,7 +98,8 @@ export class Relay {
     }
     const etcd = this.#connect();
     this.#track(etcd);
-    for (const side of [socket, etcd]) side.setNoDelay().setKeepAlive(true, keepAliveMs);
+    for (const side of [socket, etcd])
+      side.setMaxListeners(listenerLimit).setNoDelay().setKeepAlive(true, keepAliveMs);
     const onEnd = (error: Error | null): void => {
       if (error) for (const side of [socket, etcd]) side.destroy();
     };

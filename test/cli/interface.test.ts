@@ -98,6 +98,7 @@ describe('The reference of the commands and their output', () => {
     expect(documented).to.have.members([
       ...new Set(actual),
       `${tokenVariable},--token-file`,
+      'SYNOD_TO_PASSWORD,--to-password-file',
       'SYNOD_PASSWORD,--password-file',
       'SYNOD_FROM_PASSWORD,--from-password-file',
       allowFuseVariable,

@@ -230,6 +230,10 @@ export const describeFence = (version: string, program: readonly string[], resto
       expect(lockedMs, 'the lock has a second holder').to.equal(undefined);
       expect(await isHolding()).to.equal(true);
       expect((await run('--confirm', 3)).output).to.include('etcd still responds');
+      for (const wrong of [`http://${etcd.tlsAddresses[0]}`, `http://${synod.address}`])
+        expect((await run(`--confirm --from ${wrong}`, 3)).output).to.match(
+          /accepts connections|another cluster/,
+        );
       await etcd.stop();
       const stoppedMs = performance.now();
       await confirm();
@@ -535,6 +539,8 @@ export const describeFence = (version: string, program: readonly string[], resto
         for (const point of ['after handOver', ...around('clear')]) await run(back, 'SIGKILL', diesAt(point));
         await run(back, 0);
         expect((await run('back --abort', 3)).stdout).to.include('too late');
+        for (const flag of ['--follow', '--fence'])
+          expect((await run(flag, 3)).stdout).to.include('start a new cluster');
         expect(await writable()).to.equal('etcd');
         await expectNoLoss(atEtcd);
       });

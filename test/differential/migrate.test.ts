@@ -5,7 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { AuthService, KVService, LeaseService, WatchService } from '../../gen/etcdserverpb/rpc.js';
 import { channelsToEtcd } from '../../src/cli/migrate/clusters.js';
 import { Endpoints, MigrationError } from '../../src/migration/endpoints.js';
-import { compareKeys } from '../../src/migration/reads.js';
+import { compareKeys } from '../../src/migration/compare.js';
 import { parseAddress } from '../../src/rpc/address.js';
 import { CallError } from '../../src/rpc/call-error.js';
 import { duplexCall, openQuietChannel } from '../../src/rpc/channel.js';

@@ -6,7 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { KVService, LeaseService } from '../../gen/etcdserverpb/rpc.js';
 import { ImportServiceService } from '../../gen/synod/admin/v1/admin.js';
 import { importStepToWire } from '../../src/state/codec/administration-wire.js';
-import { failure, put, range } from '../api/etcd/etcd-client.js';
+import { failure, put, puts, range, txn } from '../api/etcd/etcd-client.js';
 import { RunningCommand } from '../processes/command.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
 import { etcdMembers, programOf, type EtcdMembers } from '../support/etcd-members.js';
@@ -188,6 +188,51 @@ for (const [version, program] of [
       expect(
         (await callAt(restored.address)(KVService.range, range('fork'))).kvs[0]!.value.toString(),
       ).to.equal('two');
+    });
+
+    it('ends an earlier watch, and hides the copy if etcd enables authentication between two commands', async () => {
+      await start(1);
+      const watch = command('watch secret/ --prefix');
+      await until('the watch is open', hangLimitMs, async () =>
+        /^synod_watches 1$/m.test(await synod.page(0, '/metrics')) ? true : undefined,
+      );
+      const first = follow();
+      await proven();
+      expect(await synod.page(0, '/metrics')).to.match(/^synod_watches 0$/m);
+      expect(watch.stdout).not.to.include('hidden');
+      await first.stop();
+      await enableAuth(callAt(etcd.address));
+      expect((await follow().exited).exit).to.equal(3);
+      expect((await command('du').exited).stderr).to.include('etcd restricts access');
+    });
+
+    it('reads each value once for a proof, and reports a copy that cannot advance', async () => {
+      await start(1, '--quota-backend-bytes=50000000');
+      const call = callAt(etcd.address);
+      for (let batch = 0; batch < 60; batch += 1)
+        await call(
+          KVService.txn,
+          txn(
+            [],
+            Array.from({ length: 100 }, (_, index) => puts(`a/${batch}/${index}`, '')),
+          ),
+        );
+      const putLong = async (prefix: string) => {
+        for (let index = 0; index < 30; index += 1)
+          await call(KVService.put, put(`${prefix}${index}`, 'v'.repeat(1e6)));
+      };
+      await putLong('b');
+      const sentBytes = async () =>
+        Number(/^etcd_network_client_grpc_sent_bytes_total (.*)$/m.exec(await etcd.page(0, '/metrics'))![1]);
+      const trial = follow(' --proof-interval 1h');
+      await trial.printed('stderr', /proven/);
+      // The snapshot counts too.
+      expect(await sentBytes()).to.be.within(30e6, 75e6);
+      await putLong('c');
+      await trial.printed('stderr', /exceeds the quota[^]*exceeds the quota/);
+      const stuckSeconds = await metric('contact_timestamp_seconds');
+      await trial.printed('stderr', /(exceeds the quota[^]*){3}/);
+      expect(await metric('contact_timestamp_seconds')).to.equal(stuckSeconds);
     });
 
     it('shows nothing without an access file once etcd has authentication', async () => {

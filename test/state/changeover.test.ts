@@ -150,7 +150,7 @@ describe('a changeover in the replicated state', () => {
       expect([expires('7', before), expires('7')]).to.deep.equal([false, true]);
     });
 
-    it('is decided by the first of thaw and handover, whatever arrives late', () => {
+    it('is decided by the first of thaw and handover, also if steps arrive late', () => {
       steps([freeze('21'), thaw('21')]);
       expect(step(freeze('21'), 'first', 1)).to.include('another command');
       expect(step(handOver('21'))).to.equal('the cluster was thawed');

@@ -15,19 +15,12 @@ import type { LeaseId } from '../../state/mvcc/version.js';
 import { lengthenHistory } from '../call/availability.js';
 import { rightsOf, type Call } from '../call/call.js';
 import type { EncodeStreamed, Traits } from '../call/context.js';
+import { Closure } from '../call/closure.js';
 import { closedToClients } from '../call/errors.js';
 import { LeaderMonitor } from '../call/leader-monitor.js';
 import { isClosedTo } from '../call/permissions.js';
 import { unchanged, type TaskRunner } from '../call/task.js';
-import {
-  duplex,
-  encodedUnary,
-  oneTask,
-  responseStream,
-  unary,
-  type DuplexCall,
-  type Method,
-} from '../method.js';
+import { duplex, encodedUnary, oneTask, responseStream, unary, type Method } from '../method.js';
 import { authMethods, type AuthApi } from './auth.js';
 import type { MemberSettings } from './cluster.js';
 import { ElectionApi } from './election.js';
@@ -115,15 +108,7 @@ function keyMethods({ tasks, keyValues: kv }: EtcdServices, traits: Traits): Met
 }
 
 function watchMethod(replica: ServiceBackend, { tasks, watches }: EtcdServices, traits: Traits): Method {
-  const calls = new Set<DuplexCall>();
-  // A watch of a frozen store would stay silent while etcd accepts writes.
-  replica.stateChanged.add(() => {
-    const { administration } = replica;
-    if (administration.freeze === undefined) return;
-    // The handler can be in the middle of a delivery, and its end removes its watches.
-    for (const call of calls) void Promise.resolve().then(() => call.end(closedToClients(administration)));
-    calls.clear();
-  });
+  const closure = new Closure(replica, isClosedTo);
   return duplex(
     {
       ...watchService.watch,
@@ -134,12 +119,14 @@ function watchMethod(replica: ServiceBackend, { tasks, watches }: EtcdServices, 
     (send, call) => {
       if (isClosedTo(call, replica.administration)) throw closedToClients(replica.administration);
       lengthenHistory(tasks, call)?.catch(() => undefined);
-      const stream = watches.open(send, () => rightsOf(call), call);
-      calls.add(call);
-      call.signal.addEventListener('abort', () => {
-        calls.delete(call);
-        stream.close();
-      });
+      // The stream ends only in a later turn than that in which the store closes.
+      const sendIfOpen: typeof send = (response, onSent) => {
+        if (!isClosedTo(call, replica.administration)) send(response, onSent);
+      };
+      const stream = watches.open(sendIfOpen, () => rightsOf(call), call);
+      call.signal.addEventListener('abort', () => stream.close());
+      const ended = new Promise<void>((resolve) => call.signal.addEventListener('abort', resolve));
+      closure.race(call, ended).catch(call.end);
       return {
         onMessage: (request) => stream.receive(request),
         // A client that has sent all of its requests still receives events.
@@ -177,11 +164,16 @@ function lockMethods(
   const queue = new LockQueue(lockKeys, clock);
   const locks = new LockApi(replica, queue, leases);
   const elections = new ElectionApi(replica, queue, leases);
+  const closure = new Closure(replica, isClosedTo);
+  // The key of a claim cannot be removed during a freeze, so its call waits for a thaw.
+  const handover = new Closure(replica, (_, { freeze }) => freeze?.successorClusterId !== undefined);
   return [
-    unary(lockService.lock, traits, (request, call) => locks.lock(request, uncancelled(call), call.signal)),
+    unary(lockService.lock, traits, (request, call) =>
+      handover.race(call, locks.lock(request, uncancelled(call), call.signal)),
+    ),
     unary(lockService.unlock, traits, (request, call) => locks.unlock(request, uncancelled(call))),
     unary(electionService.campaign, traits, (request, call) =>
-      elections.campaign(request, uncancelled(call), call.signal),
+      handover.race(call, elections.campaign(request, uncancelled(call), call.signal)),
     ),
     unary(electionService.proclaim, traits, (request, call) =>
       elections.proclaim(request, uncancelled(call)),
@@ -189,7 +181,7 @@ function lockMethods(
     unary(electionService.resign, traits, (request, call) => elections.resign(request, uncancelled(call))),
     unary(electionService.leader, traits, (request, call) => elections.leader(request, call)),
     responseStream(electionService.observe, traits, (request, call) =>
-      elections.observe(request, call, call.signal),
+      closure.each(call, elections.observe(request, call, call.signal)),
     ),
   ];
 }

@@ -8,6 +8,7 @@ import { describePrefix, nestedQuota, type QuotaChange } from '../../state/quota
 import { StoreRefused } from '../../state/read-view.js';
 import { mapOf } from '../../state/shards/map-versions.js';
 import { barrier, type Call } from '../call/call.js';
+import { checkCopyAccess } from '../call/permissions.js';
 import type { Traits } from '../call/context.js';
 import { changeTask, unchanged, type TaskRunner } from '../call/task.js';
 import { notUpgraded, refusalError } from '../etcd/errors.js';
@@ -49,6 +50,7 @@ export function quotaMethods(
 
   async function list(call: Call): Promise<ListResponse> {
     await barrier(call, replica);
+    checkCopyAccess(call, replica.administration);
     const reports = new QuotaReports();
     const silentGroups: number[] = [];
     const ownReport = quotaReportOf(local);

@@ -6,7 +6,7 @@ import { readOnlyDisk } from '../../nodejs/disk.js';
 import { identityFile, storedIdentity, type DirectoryIdentity } from '../../replica/directory/identity.js';
 import { checkedListing } from '../../replica/membership/handshake-wire.js';
 import type { MemberListing } from '../../replica/membership/handshake.js';
-import { formatAddress, parseAddress } from '../../rpc/address.js';
+import { formatAddress, isLoopback, isWildcard, parseAddress } from '../../rpc/address.js';
 import { parseGoDuration } from '../../runtime/go-duration.js';
 import type { BackupOptions } from '../../backup/schedule.js';
 import { replicaConfig, type FurtherListener, type ReplicaConfig } from '../../server/config.js';
@@ -105,13 +105,13 @@ function relayOf(settings: Settings): RelayConfig | undefined {
     throw wrongUsage('--relay-listen and --relay-to require each other');
   if (listen.hasTls !== target.hasTls)
     throw wrongUsage("--relay-listen and --relay-to need the same scheme, because etcd's TLS passes through");
-  if (listen.address === target.address)
+  const from = parseAddress(listen.address);
+  const to = parseAddress(target.address);
+  const isOwnPort = from.kind === 'tcp' && to.kind === 'tcp' && from.port === to.port;
+  const isOwnHost = isLoopback(to) && (isWildcard(from) || listen.address.startsWith('localhost:'));
+  if (listen.address === target.address || (isOwnPort && isOwnHost))
     throw wrongUsage('--relay-to must name a member of etcd, not the relay');
-  return {
-    listen: parseAddress(listen.address),
-    hasTls: listen.hasTls,
-    target: parseAddress(target.address),
-  };
+  return { listen: from, hasTls: listen.hasTls, target: to };
 }
 
 function tuningOf(settings: Settings): Given<Omit<JoinClusterOptions, 'join' | 'peerAddress'>> {

@@ -25,7 +25,7 @@ export function trialMetrics({ source }: Administration): Family[] {
     ),
     gauge(
       'synod_trial_contact_timestamp_seconds',
-      'Time at which the lag was measured.',
+      'Time at which the copy last advanced, or was current.',
       trial && trial.contact.timeMs / 1000,
     ),
     gauge(

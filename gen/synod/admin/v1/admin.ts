@@ -145,8 +145,9 @@ export interface ImportReport {
   proof?: Proof | undefined;
 }
 
-/** Contact is the last response of the source. Times are Unix times, by the clock of the command. */
+/** Contact is the last report on the source. Times are Unix times, by the clock of the command. */
 export interface Contact {
+  /** When the copy last advanced, or was current. */
   timeMs: number;
   /** By how many revisions the copy was behind. */
   lagRevisions: number;

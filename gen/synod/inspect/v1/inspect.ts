@@ -123,7 +123,10 @@ export interface GetStatusResponse {
 export interface Trial {
   /** By how many revisions the copy was behind at the last contact with etcd. */
   lagRevisions: number;
-  /** Time since that contact. It compares the clocks of the command and the replica. */
+  /**
+   * Time since the copy last advanced, or was current. It compares the clocks of the
+   * command and the replica.
+   */
   contactMsAgo: number;
   /** The last revision at which all keys were equal; absent before the first comparison. */
   provenRevision?:

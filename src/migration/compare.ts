@@ -1,0 +1,122 @@
+/**
+ * etcd builds a whole response in memory, and counts all keys of a range whatever its limit. A comparison therefore reads a page of the
+ * copy first, and then asks etcd for exactly that range, in parts of a known size.
+ */
+
+import { setTimeout as sleep } from 'node:timers/promises';
+import { KVService, type RangeResponse } from '../../gen/etcdserverpb/rpc.js';
+import type { KeyValue } from '../../gen/mvccpb/kv.js';
+import { MigrationError, Mismatch, type Endpoints } from './endpoints.js';
+import { plainRange, zeroByte } from './reads.js';
+
+const leastBytes = 64 * 2 ** 10;
+const mostBytes = 4 * 2 ** 20;
+const firstPageKeys = 4;
+const mostPageKeys = 2000;
+/** A call should take this share of its timeout at most, because other calls share its link. */
+const timeShare = 0.1;
+const workMs = 100;
+
+const bytesOf = ({ key, value }: KeyValue): number => key.length + value.length + 32;
+const after = ({ key }: KeyValue): Buffer => Buffer.concat([key, zeroByte]);
+
+/** Reads one cluster at one revision, and learns how large a response its link can carry. */
+class Reader {
+  responseBytes = leastBytes;
+
+  constructor(
+    private readonly cluster: Endpoints,
+    private readonly revision: number,
+  ) {}
+
+  async read(key: Buffer, rangeEnd: Buffer, limit: number): Promise<RangeResponse> {
+    const request = { ...plainRange, key, rangeEnd, limit: BigInt(limit), revision: BigInt(this.revision) };
+    const startMs = performance.now();
+    const response = await this.cluster.call(KVService.range, request);
+    const bytes = response.kvs.reduce((sum, kv) => sum + bytesOf(kv), 0);
+    const isSlow = performance.now() - startMs > timeShare * this.cluster.timeoutMs;
+    const nextBytes = isSlow ? this.responseBytes / 2 : Math.max(this.responseBytes, 2 * bytes);
+    this.responseBytes = Math.min(mostBytes, Math.max(leastBytes, nextBytes));
+    return response;
+  }
+
+  async *pages(): AsyncGenerator<RangeResponse> {
+    let key: Buffer = zeroByte;
+    let limit = firstPageKeys;
+    for (;;) {
+      let page: RangeResponse;
+      try {
+        page = await this.read(key, zeroByte, limit);
+      } catch (error) {
+        const code = error instanceof MigrationError ? error.code : undefined;
+        if (limit === 1 || (code !== 'RESOURCE_EXHAUSTED' && code !== 'DEADLINE_EXCEEDED')) throw error;
+        limit = limit > firstPageKeys ? firstPageKeys : 1;
+        continue;
+      }
+      yield page;
+      const last = page.kvs.at(-1);
+      if (!page.more || last === undefined) return;
+      key = after(last);
+      const bytes = page.kvs.reduce((sum, kv) => sum + bytesOf(kv), 0);
+      limit = Math.min(mostPageKeys, Math.ceil(limit * Math.min(2, this.responseBytes / bytes)));
+    }
+  }
+}
+
+/** Takes at least one key, if there is any. */
+function takePart(kvs: KeyValue[], limitBytes: number): KeyValue[] {
+  let bytes = 0;
+  const end = kvs.findIndex((kv, index) => (bytes += bytesOf(kv)) > limitBytes && index > 0);
+  return kvs.splice(0, end < 0 ? kvs.length : end);
+}
+
+const numbers = ['createRevision', 'modRevision', 'version', 'lease'] as const;
+
+/** Returns the first key at which the lists differ. */
+function difference(expected: readonly KeyValue[], actual: readonly KeyValue[]): Buffer | undefined {
+  for (const [index, one] of expected.entries()) {
+    const other = actual[index];
+    if (other === undefined) return one.key;
+    // If one list lacks a key, it is the lower one.
+    if (!one.key.equals(other.key)) return one.key.compare(other.key) < 0 ? one.key : other.key;
+    if (!one.value.equals(other.value) || numbers.some((field) => one[field] !== other[field]))
+      return one.key;
+  }
+  return actual[expected.length]?.key;
+}
+
+/**
+ * Returns the number of keys.
+ * @param revision 0 for the latest, of clusters that accept no writes
+ * @param restFactor for how many times the duration of its reads the comparison pauses
+ * @throws Mismatch unless both clusters have the same keys
+ */
+export async function compareKeys(
+  etcd: Endpoints,
+  copy: Endpoints,
+  revision: number,
+  restFactor = 0,
+): Promise<number> {
+  const reader = new Reader(etcd, revision);
+  let start: Buffer = zeroByte;
+  let count = 0;
+  let workingSinceMs = performance.now();
+  for await (const { kvs, more } of new Reader(copy, revision).pages())
+    do {
+      const part = takePart(kvs, reader.responseBytes);
+      const last = part.at(-1);
+      const end = last === undefined || (kvs.length === 0 && !more) ? zeroByte : after(last);
+      const key = difference((await reader.read(start, end, part.length + 1)).kvs, part);
+      if (key !== undefined) {
+        const place = revision === 0 ? '' : ` in revision ${revision}`;
+        throw new Mismatch(`the clusters differ at the key ${JSON.stringify(key.toString())}${place}`);
+      }
+      start = end;
+      count += part.length;
+      const workedMs = performance.now() - workingSinceMs;
+      if (restFactor === 0 || workedMs < workMs) continue;
+      await sleep(restFactor * workedMs, undefined, { signal: etcd.signal });
+      workingSinceMs = performance.now();
+    } while (kvs.length > 0);
+  return count;
+}

@@ -1,0 +1,51 @@
+import { Metadata } from '@grpc/grpc-js';
+import { expect } from 'chai';
+import { LeaseService, WatchService } from '../../../gen/etcdserverpb/rpc.js';
+import { ImportServiceService } from '../../../gen/synod/admin/v1/admin.js';
+import { ElectionService } from '../../../gen/v3electionpb/v3election.js';
+import { parseAddress } from '../../../src/rpc/address.js';
+import { duplexCall, openQuietChannel, streamCall } from '../../../src/rpc/channel.js';
+import { importStepToWire } from '../../../src/state/codec/administration-wire.js';
+import type { ImportAction } from '../../../src/state/import-steps.js';
+import { watchOfData } from '../../stress/features/watches.js';
+import { startLocalCluster } from '../../support/local-cluster.js';
+import { hangLimitMs } from '../../support/run-settings.js';
+import { until } from '../../support/until.js';
+import { callAt } from '../../support/users.js';
+import { failure } from '../etcd/etcd-client.js';
+
+describe('a store that closes', () => {
+  it('ends watches and observers at a freeze, and waiting candidates at the handover', async () => {
+    const cluster = await startLocalCluster(1);
+    const channel = openQuietChannel(parseAddress(cluster.endpoints[0]!));
+    const call = callAt(cluster.endpoints[0]!);
+    const send = (action: ImportAction) =>
+      call(ImportServiceService.apply, {
+        step: importStepToWire({ kind: 'import', run: 'run', number: 1, action }),
+      });
+    try {
+      const name = Buffer.from('election');
+      for (const ID of [1n, 2n]) await call(LeaseService.leaseGrant, { ID, TTL: 600n });
+      await call(ElectionService.campaign, { name, lease: 1n, value: name });
+      const candidate = failure(call(ElectionService.campaign, { name, lease: 2n, value: name }));
+      await until(
+        'the candidate waits',
+        hangLimitMs,
+        () => cluster.replicas[0]!.status().keyCount === 2 || undefined,
+      );
+      const streams = [
+        duplexCall(channel, WatchService.watch, [watchOfData({})], new Metadata(), undefined),
+        streamCall(channel, ElectionService.observe)({ name }, { signal: new AbortController().signal }),
+      ];
+      for (const stream of streams) await stream[Symbol.asyncIterator]().next();
+      await send({ kind: 'freeze', alarmId: '1' });
+      for (const stream of streams)
+        expect(await failure(stream[Symbol.asyncIterator]().next())).to.include('has frozen it');
+      await send({ kind: 'hand-over', alarmId: '1', successorClusterId: '2' });
+      expect(await candidate).to.include('handed over');
+    } finally {
+      channel.close();
+      await cluster.close();
+    }
+  });
+});
