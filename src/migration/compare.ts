@@ -53,9 +53,10 @@ class Reader {
         limit = limit > firstPageKeys ? firstPageKeys : 1;
         continue;
       }
-      yield page;
+      yield { ...page, kvs: [...page.kvs] };
       const last = page.kvs.at(-1);
-      if (!page.more || last === undefined) return;
+      if (!page.more) return;
+      if (last === undefined) throw new MigrationError(`${this.cluster.name}: a page has no keys`);
       key = after(last);
       const bytes = page.kvs.reduce((sum, kv) => sum + bytesOf(kv), 0);
       limit = Math.min(mostPageKeys, Math.ceil(limit * Math.min(2, this.responseBytes / bytes)));

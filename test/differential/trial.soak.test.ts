@@ -224,10 +224,10 @@ for (const [version, program] of [
       await putLong('b');
       const sentBytes = async () =>
         Number(/^etcd_network_client_grpc_sent_bytes_total (.*)$/m.exec(await etcd.page(0, '/metrics'))![1]);
-      const trial = follow(' --proof-interval 1h');
+      const trial = follow(' --proof-interval 60m');
       await trial.printed('stderr', /proven/);
       // The snapshot counts too.
-      expect(await sentBytes()).to.be.within(30e6, 75e6);
+      expect(await sentBytes()).to.be.within(60e6, 75e6);
       await putLong('c');
       await trial.printed('stderr', /exceeds the quota[^]*exceeds the quota/);
       const stuckSeconds = await metric('contact_timestamp_seconds');

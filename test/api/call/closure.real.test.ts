@@ -4,11 +4,13 @@ import { LeaseService, WatchService } from '../../../gen/etcdserverpb/rpc.js';
 import { ImportServiceService } from '../../../gen/synod/admin/v1/admin.js';
 import { ElectionService } from '../../../gen/v3electionpb/v3election.js';
 import { parseAddress } from '../../../src/rpc/address.js';
+import { CallError } from '../../../src/rpc/call-error.js';
 import { duplexCall, openQuietChannel, streamCall } from '../../../src/rpc/channel.js';
 import { importStepToWire } from '../../../src/state/codec/administration-wire.js';
 import type { ImportAction } from '../../../src/state/import-steps.js';
 import { watchOfData } from '../../stress/features/watches.js';
 import { startLocalCluster } from '../../support/local-cluster.js';
+import { rejection } from '../../support/rejection.js';
 import { hangLimitMs } from '../../support/run-settings.js';
 import { until } from '../../support/until.js';
 import { callAt } from '../../support/users.js';
@@ -40,7 +42,7 @@ describe('a store that closes', () => {
       for (const stream of streams) await stream[Symbol.asyncIterator]().next();
       await send({ kind: 'freeze', alarmId: '1' });
       for (const stream of streams)
-        expect(await failure(stream[Symbol.asyncIterator]().next())).to.include('has frozen it');
+        expect((await rejection(stream[Symbol.asyncIterator]().next(), CallError)).message).to.include('has frozen it');
       await send({ kind: 'hand-over', alarmId: '1', successorClusterId: '2' });
       expect(await candidate).to.include('handed over');
     } finally {
