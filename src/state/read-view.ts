@@ -7,7 +7,7 @@ import { initialAdministration, type Administration } from './administration.js'
 import { LeaseReads } from './lease-reads.js';
 import { evaluateInSlices, readsRanges, replyInSlices, type ReadMeter } from './long-reads.js';
 import { memoryBytesOfKey } from './mvcc/chunk.js';
-import { ReadAhead, RunningRead, type LaterReader } from './mvcc/disk/backend.js';
+import { ReadAhead, RunningRead, ScanSteps, type LaterReader } from './mvcc/disk/backend.js';
 import { evaluate } from './mvcc/evaluator.js';
 import type { FollowedHistory } from './mvcc/followed-history.js';
 import type { StoreEvent } from './mvcc/history.js';
@@ -305,13 +305,11 @@ export class ReadView {
     needsValues?: () => boolean,
   ): Promise<CountKeys | undefined> {
     const slices = new TimeSlices(this.clock, this.signal);
-    // A single key needs no pause.
-    const reader =
-      this.#frozen ??
-      (range.end === undefined ? this.#at(revision).backend.reader : this.#at(revision).backend.frozen());
     const ahead = new ReadAhead(false);
+    const steps = this.#stepsOf(range, revision, ahead);
     let longestKeyBytes = uncountedKeyBytes;
-    for (const version of reader.liveSteps(range, { revision }, ahead)) {
+    for (let step = steps.next(); step.done !== true; step = steps.next()) {
+      const version = step.value;
       this.meter?.count(ahead.needsValues ? liveBytesOf(version) : (version?.key.length ?? 0));
       if (version !== undefined) {
         if (version.key.length > longestKeyBytes) {
@@ -321,13 +319,23 @@ export class ReadView {
         visit(version);
         if (range.end === undefined) break;
         ahead.needsValues = needsValues?.() === true;
-        if (isDone?.() === true) return (rest) => slices.complete(reader.countKeys(rest, revision));
+        if (isDone?.() === true) return (rest) => slices.complete(steps.countKeys(rest));
       }
       const load = ahead.takeLoad();
       if (load !== undefined) await load;
       if (slices.isOver(version?.key.length)) await slices.pause();
     }
     return undefined;
+  }
+
+  #stepsOf(range: KeyRange, revision: number, ahead: ReadAhead): ScanSteps {
+    if (this.#frozen !== undefined) return new ScanSteps(this.#frozen, range, revision, ahead);
+    const { backend } = this.#at(revision);
+    // A single key needs no pause.
+    if (range.end === undefined) return new ScanSteps(backend.reader, range, revision, ahead);
+    // The replica's own scans are few.
+    const later = this.memory && backend.laterReader(revision);
+    return new ScanSteps(backend.frozen(), range, revision, ahead, later);
   }
 
   /** Returns a test of whether a scan that begins now has all keys that a range had at a revision. */

@@ -42,7 +42,9 @@ describe('a store that closes', () => {
       for (const stream of streams) await stream[Symbol.asyncIterator]().next();
       await send({ kind: 'freeze', alarmId: '1' });
       for (const stream of streams)
-        expect((await rejection(stream[Symbol.asyncIterator]().next(), CallError)).message).to.include('has frozen it');
+        expect((await rejection(stream[Symbol.asyncIterator]().next(), CallError)).message).to.include(
+          'has frozen it',
+        );
       await send({ kind: 'hand-over', alarmId: '1', successorClusterId: '2' });
       expect(await candidate).to.include('handed over');
     } finally {

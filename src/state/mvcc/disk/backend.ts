@@ -27,6 +27,7 @@ import { emptyRemainder, Unstored } from './unstored.js';
 
 export { commitBytesPerChange } from './commit.js';
 export { ReadAhead } from './read-ahead.js';
+export { ScanSteps } from './scan-steps.js';
 export { RunningRead, type LaterReader, type StoredVersions };
 
 /** Dropped tombstones that `sweep` removes at once. */

@@ -29,6 +29,11 @@ export class LaterReader {
     this.#adoptions = stored.adoptions;
   }
 
+  /** Rises with each commit of changes. */
+  get storedRevision(): number {
+    return this.stored.progress.revision;
+  }
+
   /**
    * The versions of a range at the revision. A page can be empty.
    * @param needsValues loads those of the next page on another thread, while the file is outside the page cache
