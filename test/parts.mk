@@ -1,14 +1,14 @@
 # The parts of `make test-all`. Each must end within 35 minutes on two cores. An entry is the beginning of a path below test/, and a
 # file belongs to the first part that matches it.
-PARTS := shards durability labs processes system units
+PARTS := shards labs processes system etcd units
 
-# The two longest files of processes/ run here, where there is time for them.
+# The files of storage, and the two longest of processes/, run here, where there is time for them.
 part_shards := scenarios/shards/ api/shards/ state/shards/ sim/shards sim/group- sim/balancing cli/shards processes/group- \
-  processes/dev-groups processes/large-backups processes/long-keys
-part_durability := scenarios/durability/ compatibility/ backup/ storage/
+  processes/dev-groups processes/large-backups processes/long-keys compatibility/ backup/ storage/
 part_labs := scenarios/ sim/ contract/ engines/
 part_processes := processes/
-part_system := linux/ page/ differential/
+part_system := linux/ page/
+part_etcd := differential/
 part_units := api/ bench/ check/ cli/ client/ conformance/ etcd-data/ examples/ fuzz/ gateway/ grpc-server/ interop/ mutants/ nodejs/ replica/ \
   replicated-log/ rpc/ runtime/ server/ state/ status/ stress/ tls/ clients-page. package. selection. tidy.
 
