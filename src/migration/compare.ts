@@ -1,5 +1,5 @@
 /**
- * etcd builds a whole response in memory, and counts all keys of a range whatever its limit. A comparison therefore reads a page of the
+ * etcd builds a whole response in memory, and counts all keys of a range regardless of its limit. A comparison therefore reads a page of the
  * copy first, and then asks etcd for exactly that range, in parts of a known size.
  */
 

@@ -296,7 +296,7 @@ describe('Help and version', () => {
 
   it('group the commands by task, and give valid examples of the main ones', async () => {
     const { stdout } = await runCommandLine(['--help']);
-    const groups = stdout.split('\n\n').map((block) => block.match(/(?<=^ {2})[a-z]+/gm) ?? []);
+    const groups = stdout.split('\n\n').map((block) => block.match(/(?<=^ {2})[a-z][a-z-]*/gm) ?? []);
     expect(groups.flat()).to.deep.equal([...program().commands.map((command) => command.name()), 'help']);
     for (const names of groups) expect(names).to.have.length.at.most(10);
     const examples = stdout.match(/(?<=\$ synod ).*?(?= +#)/g) ?? [];

@@ -63,7 +63,7 @@ const healthOf = (replica: ServiceBackend, query: URLSearchParams): Page =>
 function readinessOf(replica: ServiceBackend, query: URLSearchParams): Page {
   const check = 'linearizable_read';
   if (query.getAll('exclude').includes(check)) return textPage(200, 'ok');
-  if (!replica.serving || isClosed(replica.administration))
+  if (!replica.serving || isClosed(replica.view().administration))
     return textPage(503, `[-]${check} failed: ${replica.status().trouble}`);
   return textPage(200, query.has('verbose') ? `[+]${check} ok\nok` : 'ok');
 }

@@ -76,7 +76,9 @@ describe('the metrics of a replica', () => {
 
   for (const file of ['alerts.yaml', 'dashboard.json']) {
     it(`include all that ${file} uses`, async () => {
-      const withValues = namesIn((await scrape()).replaceAll(/^#(?! TYPE synod_has_backup).*/gm, ''));
+      const withValues = namesIn(
+        (await scrape()).replaceAll(/^#(?! TYPE synod_(has_backup|trial_)).*/gm, ''),
+      );
       const used = namesIn(readFileSync(`deploy/monitoring/${file}`, 'utf8'));
       expect(used).to.have.length.above(15);
       expect(used.filter((name) => !withValues.includes(name))).to.deep.equal([]);
