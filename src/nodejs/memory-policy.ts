@@ -18,20 +18,19 @@ import { freeYoungBuffers } from './young-buffers.js';
 
 const mebibyte = 2 ** 20;
 
-const defaultCheckIntervalMs = 500;
+const defaultCheckIntervalMs = 250;
 /** The share of a check interval that a saturated event loop works. */
 const saturatedUtilization = 0.5;
 /** A process that uses less of one CPU only seems saturated, because it waits for other processes. */
 const leastCpuShare = 0.3;
-/** A process relaxes if this share of about the last 20 checks were saturated, so that commits and collections alone do not suffice. */
-const relaxingShare = 0.25;
-const averagedChecks = 20;
+/** A process relaxes after this many saturated checks in a row. A commit or a collection is shorter, and a burst of requests is longer. */
+const relaxingChecks = 3;
 /** A collection without requests in progress makes V8 discard their optimized code, so a short pause in the load must not cause one. */
-const relaxedChecks = 100;
+const relaxedChecks = 200;
 /** A start is followed by elections and by the replay of the log. */
-const startingChecks = 10;
+const startingChecks = 20;
 /** Enough for a collection of a usual heap, and for freeing its buffers. */
-const collectionChecks = 3;
+const collectionChecks = 6;
 
 const garbageShare = 0.25;
 const leastGarbageBytes = 12 * mebibyte;
@@ -64,7 +63,7 @@ class MemoryPolicy {
   #checksUntilTight = startingChecks;
   /** Since the last collection. */
   #hasBeenRelaxed = true;
-  #saturatedShare = 0;
+  #saturatedChecks = 0;
   #youngGrowthFactor = 2;
   /** What was in use after the last collection. */
   #liveBytes = 0;
@@ -80,9 +79,9 @@ class MemoryPolicy {
 
   check(): void {
     const isSaturated = this.#wasSaturated();
-    this.#saturatedShare += (Number(isSaturated) - this.#saturatedShare) / averagedChecks;
-    const relaxes = isSaturated && this.#saturatedShare >= relaxingShare;
-    this.#checksUntilTight = relaxes ? relaxedChecks : this.#checksUntilTight - 1;
+    this.#saturatedChecks = isSaturated ? this.#saturatedChecks + 1 : 0;
+    this.#checksUntilTight =
+      this.#saturatedChecks >= relaxingChecks ? relaxedChecks : this.#checksUntilTight - 1;
     const isRelaxed = this.#checksUntilTight > 0;
     this.#limitYoungGeneration(isRelaxed);
     if (this.isCollecting) this.#awaitCollection();
