@@ -178,6 +178,19 @@ tests:
         exp_samples:
           - { labels: '{alertname="SynodTrialStalled"}', value: 1 }
           - { labels: '{alertname="SynodTrialMismatch"}', value: 1 }
+  - name: comparisons that keep failing
+    interval: 1m
+    input_series:
+      - series: 'synod_trial_failed_comparisons{job="synod"}'
+        values: '1x30 0 1x70'
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 80m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 100m
+        exp_samples:
+          - { labels: '{alertname="SynodTrialUnproven"}', value: 1 }
   - name: backups that stop
     interval: 1m
     input_series:

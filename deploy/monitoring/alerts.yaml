@@ -182,6 +182,13 @@ groups:
         annotations:
           summary: 'The copy in {{ $labels.job }} no longer follows etcd.'
           description: Check that synod migrate --follow runs, and read its output.
+      - alert: SynodTrialUnproven
+        expr: max by (job) (synod_trial_failed_comparisons) > 0
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: 'The copy in {{ $labels.job }} cannot be compared with etcd.'
+          description: The output of synod migrate --follow names the replica and the error.
       - alert: SynodTrialMismatch
         expr: max by (job) (synod_trial_mismatches_total) > 0
         labels: { severity: warning }

@@ -31,8 +31,9 @@ const refusalCodes: readonly (CallCode | undefined)[] = [
 /** Each round costs etcd a few reads, and one entry of its log for the status of its authentication. */
 const roundMs = 1000;
 const reportIntervalMs = 1500;
-/** Another run is alive if it sends a step within this time. */
-const standbyMs = 4000;
+/** Another run is alive if it sends a step within this time. It doubles with each takeover, because a slow link can delay steps for longer. */
+const firstStandbyMs = 4000;
+const longestStandbyMs = 300_000;
 const firstRetryMs = 1000;
 const longestRetryMs = 5000;
 /** Snapshots and old changes load etcd, so an attempt that keeps failing after it has fetched them is repeated ever more rarely. */
@@ -50,6 +51,9 @@ export class Trial {
   #unprovenImports = 0;
   #claimStep: number | undefined;
   #proofCount = 0;
+  #standbyMs = firstStandbyMs;
+  /** The replicas whose last comparison has failed. */
+  readonly #unproven = new Set<string>();
   /** When the copy last advanced, or was current. */
   #progress: { readonly revision: number; readonly timeMs: number } | undefined;
   #lastNote = '';
@@ -109,7 +113,10 @@ export class Trial {
       else if (lastStep !== quiet.step) {
         if (quiet.step >= 0) this.#note('waiting: another command follows etcd');
         quiet = { step: lastStep, sinceMs: performance.now() };
-      } else if (performance.now() - quiet.sinceMs >= standbyMs) return state;
+      } else if (performance.now() - quiet.sinceMs >= this.#standbyMs) {
+        this.#standbyMs = Math.min(2 * this.#standbyMs, longestStandbyMs);
+        return state;
+      }
       await sleep(roundMs / 2, undefined, { signal: synod.signal });
     }
   }
@@ -177,6 +184,7 @@ export class Trial {
       for (const member of synod.members) {
         try {
           const { revision, keys } = await compareGently(etcd, member, copy);
+          this.#unproven.delete(member.name);
           await this.#report(copy, { revision, timeMs: Date.now() });
           this.#proofCount += 1;
           this.#unprovenImports = 0;
@@ -184,6 +192,7 @@ export class Trial {
           await copy.pause(proofIntervalMs);
         } catch (error) {
           if (!(error instanceof MigrationError) || error instanceof Mismatch) throw error;
+          this.#unproven.add(member.name);
           this.#note(`warning: a comparison has failed: ${error.message}`);
           await copy.pause(
             Math.min(proofIntervalMs, error.code === 'OUT_OF_RANGE' ? Infinity : longestRetryMs),
@@ -196,7 +205,7 @@ export class Trial {
     const lagRevisions = Math.max(0, (await copy.sourceRevision()) - copy.revision);
     if (lagRevisions === 0 || this.#progress?.revision !== copy.revision)
       this.#progress = { revision: copy.revision, timeMs: Date.now() };
-    const contact = { lagRevisions, timeMs: this.#progress.timeMs };
+    const contact = { lagRevisions, timeMs: this.#progress.timeMs, failedComparisons: this.#unproven.size };
     await copy.send({ kind: 'report', isRestricted: false, contact, proof });
   }
 

@@ -14,9 +14,8 @@ export interface RelayConfig {
   readonly target: Address;
 }
 
-/** gRPC gives up a connection after this time, and a held socket does not report that. */
-const holdLimitMs = 20_000;
-const connectLimitMs = 5000;
+/** gRPC gives up a connection after this time, and a socket that is not read yet does not report that. */
+const connectLimitMs = 20_000;
 const keepAliveMs = 30_000;
 /** Two pipelines share each socket, and Node.js would warn of their listeners. */
 const listenerLimit = 24;
@@ -81,7 +80,7 @@ export class Relay {
   }
 
   #hold(socket: Socket, serve: () => void): void {
-    this.#held.set(socket, { serve, timer: setTimeout(() => socket.destroy(), holdLimitMs) });
+    this.#held.set(socket, { serve, timer: setTimeout(() => socket.destroy(), connectLimitMs) });
     socket.once('close', () => this.#release(socket));
   }
 

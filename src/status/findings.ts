@@ -157,7 +157,7 @@ function trialFinding(all: readonly MemberState[]): Finding | undefined {
   const trials = all.flatMap(({ report }) => report?.trial ?? []);
   const [trial] = trials.sort((one, other) => one.contactMsAgo - other.contactMsAgo);
   if (trial === undefined) return undefined;
-  const { lagRevisions, provenRevision, mismatches, contactMsAgo, takenOver } = trial;
+  const { lagRevisions, provenRevision, mismatches, contactMsAgo, takenOver, failedComparisons } = trial;
   const proof = provenRevision === null ? 'not compared yet' : `proven equal at revision ${provenRevision}`;
   const figures = `Trial of etcd's data, closed to clients: lag ${lagRevisions}, ${proof}, mismatches ${mismatches}.`;
   const troubled = (advice: string): Finding => ({ state: 'trial-trouble', detail: `${figures} ${advice}` });
@@ -169,6 +169,7 @@ function trialFinding(all: readonly MemberState[]): Finding | undefined {
     );
   if (mismatches > 0)
     return troubled('Unless etcd was restored, do not move; the output of the command names the key.');
+  if (failedComparisons > 0) return troubled('A comparison has failed. Check the output of the command.');
   return { state: 'trial', detail: figures };
 }
 

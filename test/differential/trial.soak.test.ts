@@ -235,6 +235,22 @@ for (const [version, program] of [
       expect(await metric('contact_timestamp_seconds')).to.equal(stuckSeconds);
     });
 
+    it('reports a replica that it cannot compare, until it can', async () => {
+      await start(3);
+      await synod.daemons[2]!.stop();
+      const trial = follow();
+      await trial.printed('stderr', /a comparison has failed/);
+      const failures = (count: number) =>
+        until(`${count} comparisons have failed`, hangLimitMs, async () =>
+          (await metric('failed_comparisons')) === count ? true : undefined,
+        );
+      await failures(1);
+      await proven();
+      expect(await metric('failed_comparisons')).to.equal(1);
+      await synod.start([2]);
+      await failures(0);
+    });
+
     it('shows nothing without an access file once etcd has authentication', async () => {
       await start(1);
       const anonymous = follow();

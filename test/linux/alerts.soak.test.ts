@@ -193,7 +193,7 @@ describe('The shipped alerts, with Prometheus and real causes', function () {
   );
 
   fires(
-    ['TrialStalled', 'TrialMismatch'],
+    ['TrialStalled', 'TrialUnproven', 'TrialMismatch'],
     'a trial has found a difference, and stopped',
     importing([
       {
@@ -204,7 +204,7 @@ describe('The shipped alerts, with Prometheus and real causes', function () {
         isTrusted: false,
         hasMismatch: true,
       },
-      { kind: 'report', isRestricted: false, contact: { timeMs: 1, lagRevisions: 0 } },
+      { kind: 'report', isRestricted: false, contact: { timeMs: 1, lagRevisions: 0, failedComparisons: 1 } },
     ]),
   );
 

@@ -15,6 +15,16 @@ const storage = {
 const full = { storage: { ...storage, hasSpace: false }, trouble: 'the disk is full' };
 const isolated = { serving: false, trouble: 'no contact with a majority of the replicas' };
 
+const trial = {
+  lagRevisions: 0,
+  contactMsAgo: 0,
+  provenRevision: 7,
+  mismatches: 0,
+  imports: 1,
+  takenOver: false,
+  failedComparisons: 0,
+};
+
 interface Shape {
   voters?: number;
   learners?: number;
@@ -151,6 +161,16 @@ const cases: [name: string, answers: ReachableStatus[], start: string][] = [
     'a voter that catches up',
     cluster({ each: { 2: { peers: [1, 2, 3].map((id) => peerReport(id, { applied: 9000 })) } } }),
     'ok: 2 of 3 replicas are serving. The cluster can tolerate one failure. Replica 2 is catching up.',
+  ],
+  [
+    'a trial',
+    cluster({ all: { trial } }),
+    "ok: 3 of 3 replicas are serving. The cluster can tolerate one failure. Trial of etcd's data",
+  ],
+  [
+    'a trial that cannot compare',
+    cluster({ all: { trial: { ...trial, failedComparisons: 1 } } }),
+    'warning:',
   ],
   [
     'two clusters',

@@ -233,7 +233,7 @@ export const fieldKinds: Readonly<Record<string, Readonly<Record<string, Kind>>>
     has_mismatch: 'any',
   },
   'synod.admin.v1.ImportReport': { is_restricted: 'any', contact: 'any', proof: 'any' },
-  'synod.admin.v1.Contact': { time_ms: 'number', lag_revisions: 'number' },
+  'synod.admin.v1.Contact': { time_ms: 'number', lag_revisions: 'number', failed_comparisons: 'number' },
   'synod.admin.v1.Proof': { time_ms: 'number', revision: 'revision' },
   'synod.admin.v1.ClosedRelay': { replica_id: 'number', alarm_id: 'unknownId' },
   'synod.admin.v1.Freeze': { alarm_id: 'unknownId', successor_cluster_id: 'unknownId' },

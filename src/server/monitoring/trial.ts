@@ -12,6 +12,7 @@ export function trialOf({ source }: Administration, nowMs: number): Trial | unde
     mismatches: source.mismatches,
     imports: source.imports,
     takenOver: source.isMove,
+    failedComparisons: source.contact.failedComparisons,
   };
 }
 
@@ -37,6 +38,11 @@ export function trialMetrics({ source }: Administration): Family[] {
       'synod_trial_proof_timestamp_seconds',
       'Time of the last comparison that found no difference.',
       trial && (trial.proof?.timeMs ?? 0) / 1000,
+    ),
+    gauge(
+      'synod_trial_failed_comparisons',
+      'Number of replicas whose last comparison could not be completed.',
+      trial?.contact.failedComparisons,
     ),
     counter(
       'synod_trial_mismatches_total',

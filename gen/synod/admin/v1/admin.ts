@@ -151,6 +151,8 @@ export interface Contact {
   timeMs: number;
   /** By how many revisions the copy was behind. */
   lagRevisions: number;
+  /** Number of replicas whose last comparison could not be completed. */
+  failedComparisons: number;
 }
 
 /** Proof is a comparison of all keys that has found no difference. */
@@ -1067,7 +1069,7 @@ export const ImportReport: MessageFns<ImportReport> = {
 };
 
 function createBaseContact(): Contact {
-  return { timeMs: 0, lagRevisions: 0 };
+  return { timeMs: 0, lagRevisions: 0, failedComparisons: 0 };
 }
 
 export const Contact: MessageFns<Contact> = {
@@ -1077,6 +1079,9 @@ export const Contact: MessageFns<Contact> = {
     }
     if (message.lagRevisions !== 0) {
       writer.uint32(16).uint64(message.lagRevisions);
+    }
+    if (message.failedComparisons !== 0) {
+      writer.uint32(24).uint64(message.failedComparisons);
     }
     return writer;
   },
@@ -1108,6 +1113,14 @@ export const Contact: MessageFns<Contact> = {
             }
 
             message.lagRevisions = longToNumber(reader.uint64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.failedComparisons = longToNumber(reader.uint64());
             continue;
           }
         }

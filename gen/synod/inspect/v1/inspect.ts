@@ -138,6 +138,8 @@ export interface Trial {
   imports: number;
   /** Whether a command that means to open the cluster has taken the copy over. */
   takenOver: boolean;
+  /** Number of replicas whose last comparison could not be completed. */
+  failedComparisons: number;
 }
 
 /**
@@ -803,7 +805,15 @@ export const GetStatusResponse: MessageFns<GetStatusResponse> = {
 };
 
 function createBaseTrial(): Trial {
-  return { lagRevisions: 0, contactMsAgo: 0, provenRevision: undefined, mismatches: 0, imports: 0, takenOver: false };
+  return {
+    lagRevisions: 0,
+    contactMsAgo: 0,
+    provenRevision: undefined,
+    mismatches: 0,
+    imports: 0,
+    takenOver: false,
+    failedComparisons: 0,
+  };
 }
 
 export const Trial: MessageFns<Trial> = {
@@ -825,6 +835,9 @@ export const Trial: MessageFns<Trial> = {
     }
     if (message.takenOver !== false) {
       writer.uint32(48).bool(message.takenOver);
+    }
+    if (message.failedComparisons !== 0) {
+      writer.uint32(56).uint64(message.failedComparisons);
     }
     return writer;
   },
@@ -888,6 +901,14 @@ export const Trial: MessageFns<Trial> = {
             }
 
             message.takenOver = reader.bool();
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.failedComparisons = longToNumber(reader.uint64());
             continue;
           }
         }
