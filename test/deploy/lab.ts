@@ -7,18 +7,26 @@ import { quoted, Sandbox } from '../linux/docs/sandbox.js';
 export const allMachines = [1, 2, 3];
 
 const showLogs = `
-  tail -n 20 /var/log/{machine-*,kubelet}.log /var/log/pods/*/*/*.log | cut -c -400
+  tail -n 20 /var/log/{machine-*,kubelet}.log /var/{,lib/cp?/}log/pods/*/*/*.log | cut -c -400
   for machine in /var/lib/db?; do journalctl --root $machine/root --lines 30; done`;
 
 /** The shell of an operator in the lab, with the functions of lab/shell.sh. All that it starts ends with the lab. */
 export class Lab {
   readonly #shell: Sandbox;
 
-  /** Must be called within `describe`. The tests of a file build on each other. */
-  constructor() {
+  /**
+   * The tests of a file build on each other.
+   * @param nodePid opens the shell in a node that `createNodes` has made. Without it, call this within `describe`.
+   */
+  constructor(nodePid?: string) {
     if (process.env['SYNOD_LAB'] !== '1')
       throw new Error('these tests change the system on which they run; start them with make deploy-test');
-    this.#shell = new Sandbox({ shell: ['bash', '-s'], setup: 'test/deploy/lab/shell.sh', limitMs: 600_000 });
+    this.#shell = new Sandbox({
+      shell: nodePid === undefined ? ['bash', '-s'] : ['nsenter', '--all', '--target', nodePid, 'bash', '-s'],
+      setup: '/clone/test/deploy/lab/shell.sh',
+      limitMs: 600_000,
+    });
+    if (nodePid !== undefined) return;
     afterEach(function () {
       if (this.currentTest?.isFailed())
         spawnSync('bash', ['-c', showLogs], { stdio: ['ignore', 'inherit', 'ignore'] });
@@ -82,7 +90,20 @@ export class Lab {
   /** Prepares the lab for `kubeadm init`. */
   async startNode(): Promise<void> {
     await this.buildImages();
-    await this.run('start_node');
+    await this.run('start_node 10.0.0.254 && publish_kubernetes');
     await this.follow('kubernetes.md', 'Publish the image');
+  }
+
+  /** Prepares three nodes at 10.0.0.1 to 10.0.0.3 for kubeadm, and returns a shell in each. They share /root and /opt with the lab. */
+  async createNodes(): Promise<Lab[]> {
+    await this.startNode();
+    await this.run('kill $containerd && wait $containerd');
+    const nodes = [];
+    for (const number of allMachines) {
+      const node = new Lab(await this.run(`create_node ${number}`));
+      await node.run(`start_node 10.0.0.${number}`);
+      nodes.push(node);
+    }
+    return nodes;
   }
 }

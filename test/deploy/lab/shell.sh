@@ -2,8 +2,10 @@
 set -e
 export HOME=/root
 cd
-ip link add name br0 up type bridge
-ip address add 10.0.0.254/24 dev br0
+if [ "$(hostname)" = lab ]; then
+  ip link add name br0 up type bridge
+  ip address add 10.0.0.254/24 dev br0
+fi
 . /clone/test/deploy/lab/machines.sh
 . /clone/test/deploy/lab/containers.sh
 set +e -o pipefail

@@ -111,6 +111,7 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
   ],
   'docs/deployment.md': inLab,
   'docs/kubernetes.md': inLab,
+  'docs/kubernetes-snapshot.md': inLab,
   'docs/members.md': [
     { command: 'kill', replace: { PID: '$(pid_at 7103)' } },
     { command: 'serve --join', ready: listening, after: 'serving 7101 7102 7104' },
