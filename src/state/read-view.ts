@@ -295,6 +295,7 @@ export class ReadView {
    * Visits the versions of a range in key order. A long range is read in slices, between which other requests run.
    * @param isDone is asked after each visit, and can end the scan
    * @param needsValues is asked after each visit whether the next values should be loaded from disk too
+   * @param isShort keeps the reader of the start through commits, because only that can count further keys without reading them
    * @returns if `isDone` has ended the scan, a way to count further keys even if the revision is compacted meanwhile
    */
   async scan(
@@ -303,10 +304,11 @@ export class ReadView {
     revision = this.revision,
     isDone?: () => boolean,
     needsValues?: () => boolean,
+    isShort = false,
   ): Promise<CountKeys | undefined> {
     const slices = new TimeSlices(this.clock, this.signal);
     const ahead = new ReadAhead(false);
-    const steps = this.#stepsOf(range, revision, ahead);
+    const steps = this.#stepsOf(range, revision, ahead, isShort);
     let longestKeyBytes = uncountedKeyBytes;
     for (let step = steps.next(); step.done !== true; step = steps.next()) {
       const version = step.value;
@@ -328,13 +330,13 @@ export class ReadView {
     return undefined;
   }
 
-  #stepsOf(range: KeyRange, revision: number, ahead: ReadAhead): ScanSteps {
+  #stepsOf(range: KeyRange, revision: number, ahead: ReadAhead, isShort: boolean): ScanSteps {
     if (this.#frozen !== undefined) return new ScanSteps(this.#frozen, range, revision, ahead);
     const { backend } = this.#at(revision);
     // A single key needs no pause.
     if (range.end === undefined) return new ScanSteps(backend.reader, range, revision, ahead);
     // The replica's own scans are few.
-    const later = this.memory && backend.laterReader(revision);
+    const later = isShort ? undefined : this.memory && backend.laterReader(revision);
     return new ScanSteps(backend.frozen(), range, revision, ahead, later);
   }
 

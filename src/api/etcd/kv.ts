@@ -41,7 +41,7 @@ import {
   type EncodedReply,
   type RangeReply,
 } from './range-encoding.js';
-import { checkRange, checkStreamedRange, rangeOf, requestFor, Selection } from './range.js';
+import { checkRange, checkStreamedRange, isShortPage, rangeOf, requestFor, Selection } from './range.js';
 import { checkOperations, checkPut } from './transaction-check.js';
 import {
   deletionTags,
@@ -182,7 +182,8 @@ export class KeyValueApi {
     };
     // The tail loads its values when it is sent. Before that, they could leave the page cache again.
     const needsValues = (): boolean => !request.keysOnly && !request.countOnly && !tail?.keyCount;
-    const countKeys = await view.scan(range, visit, revision, () => selection.isComplete, needsValues);
+    const isComplete = (): boolean => selection.isComplete;
+    const countKeys = await view.scan(range, visit, revision, isComplete, needsValues, isShortPage(request));
     const rest =
       countKeys === undefined || range.end === undefined
         ? 0

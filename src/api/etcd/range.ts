@@ -99,6 +99,12 @@ export const isPlainPage = (request: RangeRequest): boolean =>
   orderOf(request) === undefined &&
   filterOf(request) === undefined;
 
+/** Kubernetes asks for at most this many keys. */
+const shortPageKeys = 10_000n;
+
+export const isShortPage = (request: RangeRequest): boolean =>
+  request.limit <= shortPageKeys && isPlainPage(request);
+
 /** Returns a request without options. */
 export const requestFor = ({ key, end = '' }: KeyRange): RangeRequest => ({
   ...RangeRequest.decode(noBytes),

@@ -26,7 +26,8 @@ export class RunningRead {
 
   /** Ends the read if it has paused since the last call, because a client can vanish. */
   age(): void {
-    if (this.#isIdle) this.end();
+    if (this.#isWorking) this.hold();
+    else if (this.#isIdle) this.end();
     this.#isIdle = !this.#isWorking;
   }
 
