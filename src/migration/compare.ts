@@ -121,3 +121,25 @@ export async function compareKeys(
     } while (kvs.length > 0);
   return count;
 }
+
+/** Reads the ranges of these keys in the parts of a comparison, and returns about how long a comparison would take. */
+export async function timeComparison(
+  etcd: Endpoints,
+  keys: Iterable<{ readonly key: Buffer; readonly bytes: number }>,
+): Promise<number> {
+  const reader = new Reader(etcd, 0);
+  const startMs = performance.now();
+  let start: Buffer = zeroByte;
+  let [count, partBytes] = [0, 0];
+  for (const { key, bytes } of keys) {
+    if (count >= mostPageKeys || (count > 0 && partBytes + bytes > reader.responseBytes)) {
+      await reader.read(start, key, count + 1);
+      [start, count, partBytes] = [key, 0, 0];
+    }
+    count += 1;
+    partBytes += bytes;
+  }
+  await reader.read(start, zeroByte, count + 1);
+  // A comparison reads both clusters.
+  return 2 * (performance.now() - startMs);
+}

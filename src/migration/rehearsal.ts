@@ -4,17 +4,19 @@ import { loadDatabase } from '../etcd-data/load.js';
 import { usableHeapBytes } from '../nodejs/memory.js';
 import type { StateFileOptions } from '../replica/state-file/incoming.js';
 import { StateKeeper } from '../replica/state-file/keeper.js';
+import { fromBinaryString } from '../runtime/bytes.js';
 import { errorMessage } from '../runtime/errors.js';
 import { defaultSessionParameters } from '../state/limits.js';
 import { KeyValueStateMachine } from '../state/machine.js';
+import { liveBytesOf } from '../state/mvcc/version.js';
 import { usedBytes } from '../state/quota.js';
 import { foreignAlarm } from './alarm.js';
-import { compareKeys } from './compare.js';
+import { timeComparison } from './compare.js';
 import { importStateOf } from './copy.js';
-import { MigrationError } from './endpoints.js';
+import { MigrationError, type Endpoints } from './endpoints.js';
 import { cannotFence, locksClientsOut, needsCredentials, silentRelay, type FenceOptions } from './fenced.js';
 import { needsFence, otherSource, targetObstacle } from './migration.js';
-import { clusterIdOf, grantedSecondsOf, leaseIdsOf, revisionOf } from './reads.js';
+import { clusterIdOf, grantedSecondsOf, leaseIdsOf } from './reads.js';
 import { withSnapshot } from './source.js';
 
 export interface Rehearsal {
@@ -25,12 +27,25 @@ export interface Rehearsal {
   readonly notes: string[];
 }
 
+function* keysOf({ versions }: KeyValueStateMachine): Generator<{ key: Buffer; bytes: number }> {
+  const all = versions?.backend.frozen().range({ key: '\0', end: '\0' }, { revision: versions.revision });
+  for (const version of all ?? []) yield { key: fromBinaryString(version.key), bytes: liveBytesOf(version) };
+}
+
+/** Times the reads of a changeover. Open ranges could make etcd build huge responses, so the converted keys divide them. */
+async function timeReads(etcd: Endpoints, state: KeyValueStateMachine): Promise<number> {
+  const keysMs = await timeComparison(etcd, keysOf(state));
+  const startMs = performance.now();
+  await grantedSecondsOf(etcd, await leaseIdsOf(etcd));
+  return Math.round(keysMs + performance.now() - startMs);
+}
+
 async function convert(
+  state: KeyValueStateMachine,
   database: EtcdDatabase,
   scratch: StateFileOptions,
   signal: AbortSignal,
 ): Promise<Rehearsal> {
-  const state = new KeyValueStateMachine({ sessionParameters: defaultSessionParameters });
   const obstacles: string[] = [];
   const notes = [
     'member ids, alarms and login tokens are not copied, and each lease starts with its full time to live',
@@ -65,24 +80,24 @@ export async function rehearse(
   withFence: boolean,
 ): Promise<Rehearsal> {
   const startMs = performance.now();
-  const { figures, obstacles, notes, hasAuth } = await withSnapshot(
+  const { figures, obstacles, notes, hasAuth, times } = await withSnapshot(
     etcd,
     (bytes) => onProgress({ phase: 'downloading', bytes }),
     async (database) => {
-      const converted = await convert(database, scratch, etcd.signal);
-      return { ...converted, hasAuth: (await database.auth()).isEnabled };
+      const state = new KeyValueStateMachine({ sessionParameters: defaultSessionParameters });
+      const converted = await convert(state, database, scratch, etcd.signal);
+      const { isEnabled } = await database.auth();
+      const convertMs = Math.round(performance.now() - startMs);
+      return {
+        ...converted,
+        hasAuth: isEnabled,
+        times: { convertMs, compareMs: await timeReads(etcd, state) },
+      };
     },
   );
   if (withFence && hasAuth && !hasCredentials) obstacles.push(needsCredentials);
   const alarm = withFence ? await foreignAlarm(etcd) : undefined;
   if (alarm !== undefined) obstacles.push(alarm);
-  const importedMs = performance.now();
-  await compareKeys(etcd, etcd, await revisionOf(etcd));
-  await grantedSecondsOf(etcd, await leaseIdsOf(etcd));
-  const times = {
-    convertMs: Math.round(importedMs - startMs),
-    compareMs: Math.round(performance.now() - importedMs),
-  };
   try {
     const state = await importStateOf(synod);
     const obstacle = targetObstacle(state);

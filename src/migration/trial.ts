@@ -80,7 +80,18 @@ export class Trial {
         this.#note(`warning: ${error.message}; ${this.#hasMismatch ? 'importing again' : 'retrying'}`);
       }
       if (this.#proofCount > proofCount) retryMs = firstRetryMs;
-      await sleep(retryMs, undefined, { signal: etcd.signal });
+      await this.#backOff(retryMs);
+    }
+  }
+
+  /** Ends early if etcd begins to restrict access, because the next attempt must then hide the copy. */
+  async #backOff(totalMs: number): Promise<void> {
+    const { signal } = this.options.etcd;
+    const isRefused = (error: unknown): boolean => error instanceof MigrationError && isFinal(error);
+    for (let restMs = totalMs; restMs > 0; restMs -= roundMs) {
+      await sleep(roundMs, undefined, { signal });
+      const isVisible = restMs > roundMs && this.#isRestricted === false;
+      if (isVisible && (await isRestricted(this.options).catch(isRefused))) return;
     }
   }
 

@@ -228,11 +228,18 @@ for (const [version, program] of [
       await trial.printed('stderr', /proven/);
       // The snapshot counts too.
       expect(await sentBytes()).to.be.within(60e6, 75e6);
+      const beforeBytes = await sentBytes();
+      await command(`migrate --dry-run --from ${etcd.address}`).exited;
+      expect((await sentBytes()) - beforeBytes, 'of a dry run').to.be.within(60e6, 75e6);
       await putLong('c');
       await trial.printed('stderr', /exceeds the quota[^]*exceeds the quota/);
       const stuckSeconds = await metric('contact_timestamp_seconds');
       await trial.printed('stderr', /(exceeds the quota[^]*){3}/);
       expect(await metric('contact_timestamp_seconds')).to.equal(stuckSeconds);
+
+      await enableAuth(call);
+      expect((await trial.exited).exit, trial.output).to.equal(3);
+      expect((await command('du').exited).stderr).to.include('etcd restricts access');
     });
 
     it('reports a replica that it cannot compare, until it can', async () => {

@@ -10,24 +10,27 @@ export class Closure {
 
   /** @param isDue is asked only while the store is closed */
   constructor(
-    replica: Pick<ServiceBackend, 'administration' | 'stateChanged'>,
-    isDue: (call: Call, administration: Administration) => boolean,
+    private readonly replica: Pick<ServiceBackend, 'administration' | 'stateChanged'>,
+    private readonly isDue: (call: Call, administration: Administration) => boolean,
   ) {
-    replica.stateChanged.add(() => {
-      const { administration } = replica;
-      if (!isClosed(administration)) return;
-      for (const [reject, call] of this.#waiting)
-        if (isDue(call, administration) && this.#waiting.delete(reject))
-          reject(closedToClients(administration));
-    });
+    replica.stateChanged.add(() => this.#endDue(this.#waiting));
   }
 
-  /** Settles like `work`, or rejects when the store closes to the call. */
+  /** Settles like `work`, or rejects when the store closes to the call. That can have happened while its client was not reading. */
   race<Value>(call: Call, work: Promise<Value>): Promise<Value> {
     return new Promise((resolve, reject) => {
       this.#waiting.set(reject, call);
       void work.then(resolve, reject).finally(() => this.#waiting.delete(reject));
+      this.#endDue([[reject, call]]);
     });
+  }
+
+  #endDue(waiting: Iterable<readonly [(error: CallError) => void, Call]>): void {
+    const { administration } = this.replica;
+    if (!isClosed(administration)) return;
+    for (const [reject, call] of waiting)
+      if (this.isDue(call, administration) && this.#waiting.delete(reject))
+        reject(closedToClients(administration));
   }
 
   /** The end of the call ends `responses`, which may be waiting. */

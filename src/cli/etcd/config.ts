@@ -108,7 +108,8 @@ function relayOf(settings: Settings): RelayConfig | undefined {
   const from = parseAddress(listen.address);
   const to = parseAddress(target.address);
   const isOwnPort = from.kind === 'tcp' && to.kind === 'tcp' && from.port === to.port;
-  const isOwnHost = isLoopback(to) && (isWildcard(from) || listen.address.startsWith('localhost:'));
+  const hasAlias = [listen, target].some(({ address }) => address.startsWith('localhost:'));
+  const isOwnHost = isLoopback(to) && (isWildcard(from) || (isLoopback(from) && hasAlias));
   if (listen.address === target.address || (isOwnPort && isOwnHost))
     throw wrongUsage('--relay-to must name a member of etcd, not the relay');
   return { listen: from, hasTls: listen.hasTls, target: to };

@@ -1,11 +1,16 @@
 import { Metadata } from '@grpc/grpc-js';
 import { expect } from 'chai';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { LeaseService, WatchService } from '../../../gen/etcdserverpb/rpc.js';
 import { ImportServiceService } from '../../../gen/synod/admin/v1/admin.js';
 import { ElectionService } from '../../../gen/v3electionpb/v3election.js';
+import type { Call } from '../../../src/api/call/call.js';
+import { Closure } from '../../../src/api/call/closure.js';
 import { parseAddress } from '../../../src/rpc/address.js';
 import { CallError } from '../../../src/rpc/call-error.js';
 import { duplexCall, openQuietChannel, streamCall } from '../../../src/rpc/channel.js';
+import { Listeners } from '../../../src/runtime/events.js';
+import { initialAdministration } from '../../../src/state/administration.js';
 import { importStepToWire } from '../../../src/state/codec/administration-wire.js';
 import type { ImportAction } from '../../../src/state/import-steps.js';
 import { watchOfData } from '../../stress/features/watches.js';
@@ -17,6 +22,13 @@ import { callAt } from '../../support/users.js';
 import { failure } from '../etcd/etcd-client.js';
 
 describe('a store that closes', () => {
+  it('ends a call that begins to wait afterwards', async () => {
+    const administration = { ...initialAdministration, freeze: { alarmId: '1' } };
+    const closure = new Closure({ administration, stateChanged: new Listeners() }, () => true);
+    const waiting = closure.race({} as Call, sleep(1000));
+    expect((await rejection(waiting, CallError)).message).to.include('has frozen it');
+  });
+
   it('ends watches and observers at a freeze, and waiting candidates at the handover', async () => {
     const cluster = await startLocalCluster(1);
     const channel = openQuietChannel(parseAddress(cluster.endpoints[0]!));
