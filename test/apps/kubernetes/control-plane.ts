@@ -44,7 +44,7 @@ export async function kubeadm(directory: string) {
 }
 
 /** Starts kube-apiserver with the files of `kubeadm`. */
-export async function startApiServer(directory: string, etcdFlags: readonly string[], port = 6443) {
+export async function startApiServer(directory: string, etcdFlags: readonly string[]) {
   const pki = (name: string) => join(directory, 'pki', name);
   const tokens = join(directory, 'tokens.csv');
   await writeFile(tokens, 'token,admin,1,system:masters\n');
@@ -52,7 +52,6 @@ export async function startApiServer(directory: string, etcdFlags: readonly stri
     ...[
       kube('kube-apiserver'),
       ...etcdFlags,
-      `--secure-port=${port}`,
       `--advertise-address=${nodeAddress}`,
       '--service-cluster-ip-range=10.96.0.0/16',
     ],
@@ -72,7 +71,7 @@ export async function startApiServer(directory: string, etcdFlags: readonly stri
   const headers = { authorization: 'Bearer token', 'content-type': 'application/json' };
   const call = (method: string, path: string, body?: object) =>
     new Promise<string>((done, fail) => {
-      request(`https://${nodeAddress}:${port}${path}`, { method, agent, headers }, (response) => {
+      request(`https://${nodeAddress}:6443${path}`, { method, agent, headers }, (response) => {
         text(response).then(
           (content) => (response.statusCode! < 300 ? done(content) : fail(new Error(content))),
           fail,
