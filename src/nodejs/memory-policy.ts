@@ -24,7 +24,7 @@ const saturatedUtilization = 0.5;
 /** A process that uses less of one CPU only seems saturated, because it waits for other processes. */
 const leastCpuShare = 0.3;
 /** A process relaxes after this many saturated checks in a row. A commit or a collection is shorter, and a burst of requests is longer. */
-const relaxingChecks = 3;
+const relaxingChecks = 4;
 /** A collection without requests in progress makes V8 discard their optimized code, so a short pause in the load must not cause one. */
 const relaxedChecks = 200;
 /** A start is followed by elections and by the replay of the log. */
@@ -36,6 +36,8 @@ const garbageShare = 0.25;
 const leastGarbageBytes = 12 * mebibyte;
 /** A smaller young generation would move the objects of running requests to the old one. */
 const youngBytes = 6 * mebibyte;
+/** V8 shrinks the young generation in each pause of the load. Doubling it would take most of the next burst. */
+const relaxedGrowthFactor = 16;
 
 /** Below this limit, a heap that grows fourfold would always reach it, and leave a container no page cache. */
 const smallHeapBytes = 512 * mebibyte;
@@ -83,7 +85,7 @@ class MemoryPolicy {
     this.#checksUntilTight =
       this.#saturatedChecks >= relaxingChecks ? relaxedChecks : this.#checksUntilTight - 1;
     const isRelaxed = this.#checksUntilTight > 0;
-    this.#limitYoungGeneration(isRelaxed);
+    this.#limitYoungGeneration(this.#checksUntilTight > startingChecks);
     if (this.isCollecting) this.#awaitCollection();
     else if (isRelaxed) this.#hasBeenRelaxed = true;
     else if (!isSaturated) this.#collectIfDue();
@@ -99,7 +101,8 @@ class MemoryPolicy {
   }
 
   #limitYoungGeneration(mayGrow: boolean): void {
-    const factor = mayGrow || youngGenerationBytes() < youngBytes ? 2 : 1;
+    const tightFactor = youngGenerationBytes() < youngBytes ? 2 : 1;
+    const factor = mayGrow ? relaxedGrowthFactor : tightFactor;
     if (!this.#managesYoung || factor === this.#youngGrowthFactor) return;
     this.#youngGrowthFactor = factor;
     setFlagsFromString(`--semi-space-growth-factor=${factor}`);
