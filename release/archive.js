@@ -49,6 +49,8 @@ function addDependencies() {
 function removeUnusedFiles() {
   const unused = new RegExp(`\\.(map|[cm]?ts)$|(musl|\\.abi\\d|/prebuilds/(?!linux-${cpu}/)).*\\.node$`);
   for (const path of filesIn(synod)) if (unused.test(relative(synod, path))) rmSync(path);
+  // The top of the archive has the manual. The links of these copies would lead nowhere.
+  for (const page of ['README.md', 'CHANGELOG.md', 'examples/README.md']) rmSync(join(synod, page));
   run('find', [synod, '-type', 'd', '-empty', '-delete']);
 }
 
