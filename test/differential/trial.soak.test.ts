@@ -222,15 +222,17 @@ for (const [version, program] of [
           await call(KVService.put, put(`${prefix}${index}`, 'v'.repeat(1e6)));
       };
       await putLong('b');
-      const sentBytes = async () =>
-        Number(/^etcd_network_client_grpc_sent_bytes_total (.*)$/m.exec(await etcd.page(0, '/metrics'))![1]);
+      const ofEtcd = async (name: string) =>
+        Number(new RegExp(`^etcd_${name} (.*)$`, 'm').exec(await etcd.page(0, '/metrics'))![1]);
+      // The size of the snapshot depends on how etcd has batched the writes.
+      const readBytes = async (snapshots: number) =>
+        (await ofEtcd('network_client_grpc_sent_bytes_total')) -
+        snapshots * (await ofEtcd('mvcc_db_total_size_in_bytes'));
       const trial = follow(' --proof-interval 60m');
       await trial.printed('stderr', /proven/);
-      // The snapshot counts too.
-      expect(await sentBytes()).to.be.within(60e6, 75e6);
-      const beforeBytes = await sentBytes();
+      expect(await readBytes(1)).to.be.within(30e6, 33e6);
       await command(`migrate --dry-run --from ${etcd.address}`).exited;
-      expect((await sentBytes()) - beforeBytes, 'of a dry run').to.be.within(60e6, 75e6);
+      expect(await readBytes(2), 'after a dry run').to.be.within(60e6, 66e6);
       await putLong('c');
       await trial.printed('stderr', /exceeds the quota[^]*exceeds the quota/);
       const stuckSeconds = await metric('contact_timestamp_seconds');
