@@ -184,7 +184,7 @@ groups:
           description: Check that synod migrate --follow runs, and read its output.
       - alert: SynodTrialUnproven
         expr: max by (job) (synod_trial_failed_comparisons) > 0
-        for: 1h
+        for: 60m
         labels: { severity: warning }
         annotations:
           summary: 'The copy in {{ $labels.job }} cannot be compared with etcd.'
