@@ -130,11 +130,14 @@ export async function timeComparison(
   const reader = new Reader(etcd, 0);
   const startMs = performance.now();
   let start: Buffer = zeroByte;
-  let [count, partBytes] = [0, 0];
+  let count = 0;
+  let partBytes = 0;
   for (const { key, bytes } of keys) {
     if (count >= mostPageKeys || (count > 0 && partBytes + bytes > reader.responseBytes)) {
       await reader.read(start, key, count + 1);
-      [start, count, partBytes] = [key, 0, 0];
+      start = key;
+      count = 0;
+      partBytes = 0;
     }
     count += 1;
     partBytes += bytes;

@@ -26,9 +26,11 @@ export class ApiWriters {
     private readonly hosts: readonly string[],
     kubeconfig: string,
   ) {
-    const [ca, cert, key] = ['certificate-authority', 'client-certificate', 'client-key'].map((name) =>
-      Buffer.from(new RegExp(`${name}-data: (.*)`).exec(kubeconfig)![1]!, 'base64'),
-    );
+    const dataOf = (name: string) =>
+      Buffer.from(new RegExp(`${name}-data: (.*)`).exec(kubeconfig)![1]!, 'base64');
+    const ca = dataOf('certificate-authority');
+    const cert = dataOf('client-certificate');
+    const key = dataOf('client-key');
     this.#agent = new Agent({ keepAlive: true, ca, cert, key });
     this.#loops = hosts.map((host) => this.#write(host));
   }
