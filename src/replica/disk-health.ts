@@ -41,6 +41,7 @@ export class DiskHealth implements DiskAllowance {
   #recent = { waitMs: 0, untilMs: 0 };
   #hanging: RunningOperation | undefined;
   #hasFasterMajority = false;
+  #hadSpace = true;
   readonly #queueLimitBytes: number;
 
   constructor(
@@ -98,6 +99,7 @@ export class DiskHealth implements DiskAllowance {
       checkedMs = clock.now();
       this.#hasFasterMajority = this.waitMs > 0 && this.#findFasterMajority(hellos);
       this.#updateHanging();
+      this.#logSpace(directory.log.hasSpace);
       await hellos.nextRound();
     }
   }
@@ -138,6 +140,14 @@ export class DiskHealth implements DiskAllowance {
       const supporters = faster.filter((voter) => reached.some(({ id }) => id === voter));
       return includesMajority(epoch, supporters);
     });
+  }
+
+  #logSpace(hasSpace: boolean): void {
+    if (hasSpace === this.#hadSpace) return;
+    this.#hadSpace = hasSpace;
+    const { logger } = this.settings;
+    if (hasSpace) logger.warn('disk-has-space', 'the disk has space again');
+    else logger.warn('disk-full', 'the disk is full: writes are rejected until space is freed');
   }
 
   #updateHanging(): void {

@@ -38,6 +38,8 @@ export type LogEvent =
   | 'backup-responds'
   | 'disk-hangs'
   | 'disk-responds'
+  | 'disk-full'
+  | 'disk-has-space'
   | 'archive-failed'
   | 'archive-gap'
   | 'etcd-flags-ignored'

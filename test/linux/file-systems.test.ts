@@ -29,17 +29,26 @@ describe('a replica on an unusual file system', () => {
 
   const value = 'v'.repeat(200_000);
   const stateFile = () => readdirSync(data).find((name) => /^state-\d+$/.test(name));
-  const quotas = {
-    'refuses a write of the log': () => ['-einject=pwrite64:error=EDQUOT'],
-    // LMDB reports a short write as EIO.
-    'cuts a write of the state file short': () => [
-      `-P${join(data, stateFile()!)}`,
-      `-P${join(data, '.probe')}`,
-      '-einject=pwrite64,pwritev,writev:retval=1',
-      '-einject=write:error=EDQUOT',
-    ],
-  };
-  for (const [title, faults] of Object.entries(quotas))
+  const quotas = [
+    {
+      title: 'refuses a write of the log',
+      faults: () => ['-einject=pwrite64:error=EDQUOT'],
+      report: /"event":"disk-full"/,
+      recovery: /"event":"disk-has-space"/,
+    },
+    {
+      title: 'cuts a write of the state file short',
+      // LMDB reports a short write as EIO.
+      faults: () => [
+        `-P${join(data, stateFile()!)}`,
+        `-P${join(data, '.probe')}`,
+        '-einject=pwrite64,pwritev,writev:retval=1',
+        '-einject=write:error=EDQUOT',
+      ],
+      report: /disk is full|no space/,
+    },
+  ];
+  for (const { title, faults, report, recovery } of quotas)
     it(`goes on after a quota ${title}`, async () => {
       const replica = new TestProcess(serve);
       const write = async (prefix: string) => {
@@ -49,10 +58,11 @@ describe('a replica on an unusual file system', () => {
       await replica.until('it has a state file', () => stateFile() !== undefined);
       const strace = new TestProcess(['strace', '-f', '-o/dev/null', ...faults(), `-p${replica.pid}`]);
       await strace.printed('stderr', /attached/);
-      const relieved = replica.printed('stderr', /disk is full|no space/).then(() => strace.stop('SIGTERM'));
+      const relieved = replica.printed('stderr', report).then(() => strace.stop('SIGTERM'));
       await Promise.all([write('during'), relieved]);
       await write('after');
       expect(await clerk.count({ prefix: '' })).to.equal(36);
+      if (recovery !== undefined) await replica.printed('stderr', recovery);
     });
 
   it('accepts a parent that cannot be synced, unless it has added its directory to it', async () => {
