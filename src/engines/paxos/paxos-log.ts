@@ -80,6 +80,12 @@ export interface PaxosLogOptions<Result> {
 /** A write within this time after the previous one suggests that another one follows. */
 const steadyGapMs = 50;
 
+/**
+ * Among equal rounds the highest replica id wins, so a batch starts one round higher for each slot that it has lost. The limit spares a
+ * lagging replica, which loses every slot, one sync for each new round.
+ */
+const priorityLimit = 8;
+
 /** Time without empty batches after a proposal of another replica. */
 const fillPauseMs = 200;
 
@@ -334,7 +340,7 @@ export class PaxosLog<Result> implements ReplicatedLog<Result> {
     const signal = this.#closing;
     const { number } = batch;
     const value = encodeBatch(batch);
-    while (!signal.aborted && this.#inflight.has(number)) {
+    for (let lostSlots = 0; !signal.aborted && this.#inflight.has(number); lostSlots += 1) {
       const slot = await this.#nextFreeSlot(signal);
       if (slot === undefined) return;
       if (!this.#peer.hasSpace) {
@@ -343,7 +349,7 @@ export class PaxosLog<Result> implements ReplicatedLog<Result> {
       }
       this.#inflight.proposedAt(number, slot);
       const isSteady = this.#clock.now() - this.#lastBatchEndMs < steadyGapMs;
-      this.#peer.start(slot, value, isSteady);
+      this.#peer.start(slot, value, isSteady, Math.min(lostSlots, priorityLimit));
       this.#trace('proposed', { slot, number, commands: batch.commands.length });
       const status = await this.#waiters.waitForOutcome(slot, () => this.#peer.start(slot, value));
       if (status.kind === 'decided' && sameIdentity(decodeBatch(status.value), batch)) return;

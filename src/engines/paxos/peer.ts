@@ -178,8 +178,9 @@ export class PaxosPeer {
    * Starts agreement on an instance and returns immediately. Does nothing for a slot below `min()` or the floor, for a
    * decided instance, while the voters of the slot are not known, or while this peer already proposes for the instance.
    * @param preparesNext sends the Prepare of the next unused instance along, for a value that is expected soon
+   * @param priority raises the first round by this much
    */
-  start(slot: Slot, value: Uint8Array, preparesNext = false): void {
+  start(slot: Slot, value: Uint8Array, preparesNext = false, priority = 0): void {
     this.#checkSlot(slot);
     if (this.#closed || this.#truncation.isTruncated(slot)) return;
     if (!this.#hasRoomFor(slot)) return;
@@ -196,7 +197,7 @@ export class PaxosPeer {
     const early = this.#nextSlot.take(slot);
     propose(
       this.#proposerContext,
-      { slot, epoch, value, above, early, preparesNext, instance },
+      { slot, epoch, value, above: above + priority, early, preparesNext, instance },
       proposing,
     ).then(
       () => (instance.proposing = undefined),

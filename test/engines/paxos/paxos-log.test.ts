@@ -95,6 +95,21 @@ describe('PaxosLog', () => {
     expect(applied).to.deep.equal(['0 x', '1 x']);
   });
 
+  it('raises the first round of a batch with each slot that it loses, up to a limit', async () => {
+    for (const { answers } of world.others) answers.prepare = () => 'lost';
+    const result = log.propose(valueOf('x'), never());
+    for (let slot = 0; slot < 10; slot += 1) {
+      await turns();
+      await world.peer.handleDecide(fromTwo(decisionOf(slot, batchOf(2, slot + 1, 'other'))));
+    }
+    agreeToAll(world);
+    await afterMs(1000);
+    expect(await result).to.equal('x at 10');
+    await log.propose(valueOf('next'), never());
+    const rounds = new Map(world.two.prepares.map(({ slot, ballot }) => [slot, ballot.round]));
+    expect([...rounds.values()]).to.deep.equal([1, 2, 3, 4, 5, 6, 7, 8, 9, 9, 9, 1]);
+  });
+
   it('proposes no slot beyond the window above the last applied slot', async () => {
     const last = limits.windowSlots + 9;
     for (const decision of decisions(1, last)) await world.peer.handleDecide(fromTwo(decision));
