@@ -1,6 +1,6 @@
 import type { DescMethod } from '@bufbuild/protobuf';
 import type { Duplex } from 'node:stream';
-import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { grpcPathOf } from '../api/etcd/http-routes.js';
 import type {
   CallStatus,
@@ -15,11 +15,13 @@ import { statusCode } from '../grpc-server/status-code.js';
 import type { EvictingPool } from '../runtime/evicting-pool.js';
 import { endWithError, jsonType } from './errors.js';
 import { FieldConverter, responseToJson } from './json-responses.js';
+import type { Admit, ResponseRoom } from './response-room.js';
 
 export interface GatewayCallOptions {
   readonly method: DescMethod;
   readonly metadata: RequestMetadata;
   readonly unreadResponses: EvictingPool<HttpExchange>;
+  readonly room: ResponseRoom;
   readonly onFailure: (error: unknown) => void;
   /** Called once, with the gRPC status code. */
   readonly onEnded: (code: number) => void;
@@ -27,8 +29,9 @@ export interface GatewayCallOptions {
 
 const noBytes: Buffer = Buffer.alloc(0);
 
-const roomLimitMs = 1000;
-const roomCheckMs = 20;
+const shortMessageBytes = 32 * 1024;
+/** Each part has about 64 KiB. */
+const partsPerTurn = 4;
 
 const alwaysGatheredBytes = 4 * 1024 * 1024;
 /** Of the memory for unread responses. */
@@ -116,7 +119,10 @@ export class GatewayCall implements ServerCall, FlowControl {
   send(message: Uint8Array | MessageInParts, onSent?: () => void): boolean {
     if (this.#isEnded) return true;
     const parts = responseToJson(this.options.method.output, message);
-    this.#enqueue(() => (this.#isUnary ? this.#sendBody(parts, message) : this.#sendLine(parts)), onSent);
+    this.#enqueue(
+      () => (this.#isUnary ? this.#sendBody(parts, message) : this.#sendLine(parts, message.length)),
+      onSent,
+    );
     return false;
   }
 
@@ -195,14 +201,26 @@ export class GatewayCall implements ServerCall, FlowControl {
   }
 
   /** Some clients parse each chunk as one JSON value, so a line is written at once, however long it is. */
-  async #sendLine(parts: Iterable<Buffer>): Promise<void> {
+  async #sendLine(parts: Iterable<Buffer>, messageBytes: number): Promise<void> {
+    const { room } = this.options;
+    const isLong = messageBytes > shortMessageBytes;
+    const build = async (admit: Admit): Promise<Buffer> => {
+      if (isLong) await nextTurn();
+      const line = await this.#lineOf(parts);
+      await this.#beginWithRoom(line, admit);
+      return line;
+    };
+    await this.#writeBegun(await (isLong ? room.inTurn(build) : build(room.admit)));
+  }
+
+  async #lineOf(parts: Iterable<Buffer>): Promise<Buffer> {
     const line: Buffer[] = [Buffer.from('{"result":')];
     for (const part of parts) {
-      if (line.push(part) > 2) await nextTurn();
-      if (this.#isEnded) return;
+      line.push(part);
+      if (part.length === 0 || line.length % partsPerTurn === 0) await nextTurn();
+      if (this.#isEnded) return noBytes;
     }
-    line.push(Buffer.from('}\n'));
-    await this.#write(Buffer.concat(line.splice(0)));
+    return Buffer.concat([...line, Buffer.from('}\n')]);
   }
 
   /** As `#sendLine`, as far as the memory allows. */
@@ -230,19 +248,17 @@ export class GatewayCall implements ServerCall, FlowControl {
     await this.#write(Buffer.concat(line.gathered.splice(0)));
   }
 
-  /** Gives the clients that fill the pool time to read, because a write without room aborts them. */
-  async #beginWithRoom(bytes: Buffer): Promise<void> {
-    const pool = this.options.unreadResponses;
-    pool.delete(this.exchange);
-    for (let waitedMs = 0; waitedMs < roomLimitMs && !this.#isEnded; waitedMs += roomCheckMs) {
-      if (pool.usedBytes === 0 || pool.usedBytes + bytes.length <= pool.limitBytes) break;
-      await sleep(roomCheckMs);
-    }
-    if (!this.#isEnded) this.#begin(bytes);
+  async #beginWithRoom(bytes: Buffer, admit: Admit): Promise<void> {
+    this.options.unreadResponses.delete(this.exchange);
+    await admit({ bytes: bytes.length, isEnded: () => this.#isEnded, begin: () => this.#begin(bytes) });
   }
 
   async #write(bytes: Buffer): Promise<void> {
-    await this.#beginWithRoom(bytes);
+    await this.#beginWithRoom(bytes, this.options.room.admit);
+    await this.#writeBegun(bytes);
+  }
+
+  async #writeBegun(bytes: Buffer): Promise<void> {
     if (this.isEnded()) return;
     await this.exchange.write(bytes);
     this.options.unreadResponses.set(this.exchange, 0);

@@ -17,6 +17,7 @@ import { BodyTurns } from './body-turns.js';
 import { GatewayCall } from './call.js';
 import { endWithError } from './errors.js';
 import { ObjectSplitter, requestFromJson } from './json-requests.js';
+import { ResponseRoom } from './response-room.js';
 
 export interface GatewayOptions {
   /** The handlers that gRPC clients reach, so that permissions, interceptors, metrics and traces apply to both. */
@@ -70,6 +71,7 @@ export class Gateway implements HttpApi {
   readonly prefixes = prefixes;
   readonly #incompleteRequests: EvictingPool<HttpExchange>;
   readonly #unreadResponses: EvictingPool<HttpExchange>;
+  readonly #room: ResponseRoom;
   readonly #turns: BodyTurns;
   /** Built at the first request, because most replicas never get one. */
   #routes: ReadonlyMap<string, DescMethod> | undefined;
@@ -78,6 +80,7 @@ export class Gateway implements HttpApi {
     this.#turns = new BodyTurns(options.clock);
     this.#incompleteRequests = poolOf(options.memoryPlan.bytesFor('gatewayRequests'));
     this.#unreadResponses = poolOf(options.memoryPlan.bytesFor('gatewayResponses'));
+    this.#room = new ResponseRoom(this.#unreadResponses, options.clock);
   }
 
   serve(exchange: HttpExchange): void {
@@ -104,6 +107,7 @@ export class Gateway implements HttpApi {
       method,
       metadata,
       unreadResponses: this.#unreadResponses,
+      room: this.#room,
       onFailure,
       onEnded,
     });

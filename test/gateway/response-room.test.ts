@@ -1,0 +1,27 @@
+import { expect } from 'chai';
+import { ResponseRoom } from '../../src/gateway/response-room.js';
+import { EvictingPool } from '../../src/runtime/evicting-pool.js';
+import { FakeClock, turns } from '../support/fake-clock.js';
+
+describe('ResponseRoom', () => {
+  it('builds one long line at a time, and lets a queue of them wait for stalled clients only once', async () => {
+    const clock = new FakeClock();
+    const pool = new EvictingPool<number>(100, () => undefined);
+    const room = new ResponseRoom(pool, clock);
+    const built: number[] = [];
+    const admittedMs: number[] = [];
+    for (const line of [1, 2, 3, 4])
+      void room.inTurn(async (admit) => {
+        built.push(line);
+        await admit({ bytes: 60, isEnded: () => false, begin: () => pool.set(line, 60) });
+        admittedMs.push(clock.now());
+      });
+    await turns();
+    expect(built).to.deep.equal([1, 2]);
+    for (let step = 0; step < 60; step += 1) {
+      clock.advance(20);
+      await turns();
+    }
+    expect(admittedMs).to.deep.equal([0, 1000, 1000, 1000]);
+  });
+});
