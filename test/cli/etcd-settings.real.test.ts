@@ -76,6 +76,8 @@ describe('the settings of synod etcd', () => {
       'requires --trusted-ca-file',
     ],
     ['--initial-cluster a=http://a:1', 'no member named "default"'],
+    ['--relay-listen http://127.0.0.1:1 --relay-to http://localhost:1', 'not the relay'],
+    ['--relay-listen http://127.0.0.1:1 --relay-to http://0.0.0.0:1', 'not the relay'],
     ['--initial-cluster-state existing', 'the other members'],
   ] as const)
     it(`reject ${line}`, async () => {

@@ -108,8 +108,9 @@ function relayOf(settings: Settings): RelayConfig | undefined {
   const from = parseAddress(listen.address);
   const to = parseAddress(target.address);
   const isOwnPort = from.kind === 'tcp' && to.kind === 'tcp' && from.port === to.port;
-  const hasAlias = [listen, target].some(({ address }) => address.startsWith('localhost:'));
-  const isOwnHost = isLoopback(to) && (isWildcard(from) || (isLoopback(from) && hasAlias));
+  const hasAlias = isWildcard(to) || [listen, target].some(({ address }) => address.startsWith('localhost:'));
+  const isOwnHost =
+    (isLoopback(to) || isWildcard(to)) && (isWildcard(from) || (isLoopback(from) && hasAlias));
   if (listen.address === target.address || (isOwnPort && isOwnHost))
     throw wrongUsage('--relay-to must name a member of etcd, not the relay');
   return { listen: from, hasTls: listen.hasTls, target: to };
