@@ -11,6 +11,8 @@ import { plainRange, zeroByte } from './reads.js';
 
 const leastBytes = 64 * 2 ** 10;
 const mostBytes = 4 * 2 ** 20;
+/** etcd limits the size of a request, so two long keys may not fit into one. */
+const mostBoundsBytes = 64 * 2 ** 10;
 const firstPageKeys = 4;
 const mostPageKeys = 2000;
 /** A call should take this share of its timeout at most, because other calls share its link. */
@@ -38,6 +40,13 @@ class Reader {
     const nextBytes = isSlow ? this.responseBytes / 2 : Math.max(this.responseBytes, 2 * bytes);
     this.responseBytes = Math.min(mostBytes, Math.max(leastBytes, nextBytes));
     return response;
+  }
+
+  async keysBetween(start: Buffer, end: Buffer, limit: number): Promise<KeyValue[]> {
+    if (end.equals(zeroByte) || start.length + end.length <= mostBoundsBytes)
+      return (await this.read(start, end, limit)).kvs;
+    const { kvs } = await this.read(start, zeroByte, limit);
+    return kvs.filter(({ key }) => key.compare(end) < 0);
   }
 
   async *pages(): AsyncGenerator<RangeResponse> {
@@ -107,7 +116,7 @@ export async function compareKeys(
       const part = takePart(kvs, reader.responseBytes);
       const last = part.at(-1);
       const end = last === undefined || (kvs.length === 0 && !more) ? zeroByte : after(last);
-      const key = difference((await reader.read(start, end, part.length + 1)).kvs, part);
+      const key = difference(await reader.keysBetween(start, end, part.length + 1), part);
       if (key !== undefined) {
         const place = revision === 0 ? '' : ` in revision ${revision}`;
         throw new Mismatch(`the clusters differ at the key ${JSON.stringify(key.toString())}${place}`);
@@ -134,7 +143,7 @@ export async function timeComparison(
   let partBytes = 0;
   for (const { key, bytes } of keys) {
     if (count >= mostPageKeys || (count > 0 && partBytes + bytes > reader.responseBytes)) {
-      await reader.read(start, key, count + 1);
+      await reader.keysBetween(start, key, count + 1);
       start = key;
       count = 0;
       partBytes = 0;

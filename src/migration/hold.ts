@@ -4,7 +4,7 @@ import { ChangeoverPhase, type Changeover } from '../state/changeover.js';
 import { hasAlarm, raiseAlarm } from './alarm.js';
 import { importStateOf, sendStep, type Clusters } from './copy.js';
 import { MigrationError, poll, type Endpoints } from './endpoints.js';
-import { headerOf, respondingClusters } from './reads.js';
+import { clustersAt, headerOf, respondingClusters } from './reads.js';
 
 type OnNote = (text: string) => void;
 
@@ -28,7 +28,7 @@ async function keepFence(
     : undefined;
 }
 
-/** Keeps etcd fenced until the hold has ended. Describes the writes that etcd has accepted nevertheless; undefined if there are none. */
+/** Keeps etcd fenced until the hold has ended. Describes what has broken the guarantees of the move; undefined if nothing has. */
 export async function watchUntilConfirmed(
   { etcd, synod, onNote }: Clusters & { readonly onNote: OnNote },
   changeover: Changeover,
@@ -47,7 +47,11 @@ export async function watchUntilConfirmed(
     (await importStateOf(synod)).changeover?.phase === ChangeoverPhase.CONFIRMED;
   // A call to a stopped etcd takes until its timeout, so neither check waits for the other. The signal of `etcd` ends the first.
   await Promise.race([poll(watchEtcd, onNote, etcd.signal), poll(isConfirmed, onNote, synod.signal)]);
-  return loss;
+  // A confirmation with a mistyped --from finds no etcd, but this command has reached etcd at its addresses.
+  if (!(await clustersAt(etcd)).includes(changeover.sourceClusterId)) return loss;
+  const danger =
+    'etcd still responds after the confirmation, so a lock can get two holders; stop all of its members now';
+  return loss === undefined ? danger : `${loss}; ${danger}`;
 }
 
 /** A member that does not respond may just be restarting, so only the operator can confirm. One that responds proves the operator wrong. */

@@ -61,6 +61,18 @@ export async function respondingClusters(cluster: Endpoints, isStrict = false): 
   return responses.map(({ header }) => String(header?.clusterId));
 }
 
+/** As `respondingClusters`, but a refusal counts as no response. */
+export async function clustersAt(cluster: Endpoints): Promise<string[]> {
+  const ignoreRefusal = (error: unknown): string[] => {
+    if (error instanceof MigrationError) return [];
+    throw error;
+  };
+  const ids = await Promise.all(
+    cluster.members.map((member) => respondingClusters(member).catch(ignoreRefusal)),
+  );
+  return ids.flat();
+}
+
 export async function forEachConcurrently<Item>(
   items: Iterable<Item>,
   visit: (item: Item) => Promise<void>,

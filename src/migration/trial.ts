@@ -11,7 +11,7 @@ import { compareKeys } from './compare.js';
 import { Copy, importStateOf, isRestricted, type MigrationOptions } from './copy.js';
 import { MigrationError, Mismatch, withOwnSignal, type Endpoints } from './endpoints.js';
 import { isFrozen, otherSource, targetObstacle } from './migration.js';
-import { clusterIdOf, respondingClusters } from './reads.js';
+import { clusterIdOf, clustersAt, respondingClusters } from './reads.js';
 
 export interface TrialOptions extends MigrationOptions {
   readonly proofIntervalMs: number;
@@ -53,7 +53,7 @@ export class Trial {
   #proofCount = 0;
   #standbyMs = firstStandbyMs;
   /** The replicas whose last comparison has failed. */
-  readonly #unproven = new Set<string>();
+  readonly #unproven = new Map<string, { readonly wasDown: boolean }>();
   /** When the copy last advanced, or was current. */
   #progress: { readonly revision: number; readonly timeMs: number } | undefined;
   #lastNote = '';
@@ -189,27 +189,38 @@ export class Trial {
     return Promise.race([keepUp(), this.#prove(options, copy)]);
   }
 
-  /** Each replica has its own store, so they take turns. */
-  async #prove({ etcd, synod, proofIntervalMs }: TrialOptions, copy: Copy): Promise<never> {
+  /** Each replica has its own store, so they take turns. One that was down in its turn is compared when it returns. */
+  async #prove(options: TrialOptions, copy: Copy): Promise<never> {
+    const { members } = options.synod;
     for (;;)
-      for (const member of synod.members) {
-        try {
-          const { revision, keys } = await compareGently(etcd, member, copy);
-          this.#unproven.delete(member.name);
-          await this.#report(copy, { revision, timeMs: Date.now() });
-          this.#proofCount += 1;
-          this.#unprovenImports = 0;
-          this.#note(`proven: ${member.name} has the same ${keys} keys as etcd in revision ${revision}`);
-          await copy.pause(proofIntervalMs);
-        } catch (error) {
-          if (!(error instanceof MigrationError) || error instanceof Mismatch) throw error;
-          this.#unproven.add(member.name);
-          this.#note(`warning: a comparison has failed: ${error.message}`);
-          await copy.pause(
-            Math.min(proofIntervalMs, error.code === 'OUT_OF_RANGE' ? Infinity : longestRetryMs),
-          );
+      for (const member of members) {
+        const pauseMs = await this.#compare(options, member, copy);
+        const endMs = performance.now() + pauseMs;
+        while (performance.now() < endMs) {
+          await copy.pause(Math.min(endMs - performance.now(), longestRetryMs));
+          for (const other of members)
+            if (this.#unproven.get(other.name)?.wasDown === true && !(await isDown(other)))
+              await this.#compare(options, other, copy);
         }
       }
+  }
+
+  /** Returns the pause before the next comparison. */
+  async #compare({ etcd, proofIntervalMs }: TrialOptions, member: Endpoints, copy: Copy): Promise<number> {
+    try {
+      const { revision, keys } = await compareGently(etcd, member, copy);
+      this.#unproven.delete(member.name);
+      await this.#report(copy, { revision, timeMs: Date.now() });
+      this.#proofCount += 1;
+      this.#unprovenImports = 0;
+      this.#note(`proven: ${member.name} has the same ${keys} keys as etcd in revision ${revision}`);
+      return proofIntervalMs;
+    } catch (error) {
+      if (!(error instanceof MigrationError) || error instanceof Mismatch) throw error;
+      this.#unproven.set(member.name, { wasDown: await isDown(member) });
+      this.#note(`warning: a comparison has failed: ${error.message}`);
+      return Math.min(proofIntervalMs, error.code === 'OUT_OF_RANGE' ? Infinity : longestRetryMs);
+    }
   }
 
   async #report(copy: Copy, proof?: Proof): Promise<void> {
@@ -237,6 +248,8 @@ export class Trial {
 
 const isFinal = (error: MigrationError): boolean =>
   error instanceof Refusal || refusalCodes.includes(error.code);
+
+const isDown = async (member: Endpoints): Promise<boolean> => (await clustersAt(member)).length === 0;
 
 async function compareGently(
   etcd: Endpoints,

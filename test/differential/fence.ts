@@ -455,6 +455,14 @@ export const describeFence = (version: string, program: readonly string[], resto
       expect([exit, stdout.includes('etcd has accepted writes')]).to.deep.equal([3, true]);
     });
 
+    it('fails if etcd still responds after a confirmation that named a wrong address', async () => {
+      const { command } = await open();
+      await run(`--confirm --from https://127.0.0.1:${(await freePorts(1))[0]}`, 0);
+      const { exit, stdout } = await command.exited;
+      expect(stdout).to.include('etcd still responds');
+      expect(exit).to.equal(3);
+    });
+
     it('stays closed while a relay that may pass clients on does not respond', async () => {
       const member = synod.daemons[2]!;
       const hangsAt =

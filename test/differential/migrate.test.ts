@@ -156,6 +156,14 @@ describe('synod migrate', () => {
     expect(code).to.equal('CANCELLED');
   });
 
+  it('reads adjacent keys that do not fit into one request together', async () => {
+    await start(1);
+    for (const letter of 'abcdef')
+      await callAt(etcd.address)(KVService.put, put(letter.repeat(1_200_000), ''));
+    const { exit, stdout } = await migrate('--dry-run').exited;
+    expect(exit, stdout).to.equal(0);
+  });
+
   it('compares more keys than fit into a message, finds a difference, and leaves a used cluster alone', async () => {
     await start(1);
     for (const { address } of [etcd, synod]) {

@@ -260,6 +260,15 @@ for (const [version, program] of [
       await failures(0);
     });
 
+    it('compares a replica that returns, without waiting for its turn', async () => {
+      await start(3);
+      await synod.daemons[0]!.stop();
+      const trial = command(`migrate --follow --from ${etcd.address} --timeout 3s`);
+      await trial.printed('stderr', /a comparison has failed[^]*proven: /);
+      await synod.start([0]);
+      await trial.printed('stderr', new RegExp(`proven: Synod at ${synod.addresses[0]}`));
+    });
+
     it('shows nothing without an access file once etcd has authentication', async () => {
       await start(1);
       const anonymous = follow();
