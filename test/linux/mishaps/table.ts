@@ -122,6 +122,8 @@ const table: readonly (Row | string)[] = [
   { line: 'member remove 2 @', ...alone },
   'member policy @',
   { line: 'member salvage $OUT/file --data-dir $IN/stopped', syncs: 2, isWhole: restores('file') },
+  // The later rows give the replica shards, which this command reports as an obstacle.
+  { line: 'migrate-back --to $PEER --dry-run @', stopped: 3 },
   'group list @',
   { line: 'group add $LIVE @', ...alone },
   { line: 'group drain 2 @', ...alone },
@@ -191,7 +193,6 @@ const table: readonly (Row | string)[] = [
   { line: 'migrate --abort --from $LIVE @', stopped: 3, ...needsEtcd },
   { line: 'migrate --confirm --from $LIVE @', stopped: 3, ...needsEtcd },
   { line: 'migrate --follow --from $LIVE @', stopped: 0, ...needsEtcd },
-  { line: 'migrate-back --to $PEER --dry-run @', stopped: 3 },
   { line: 'migrate-back --to $PEER --abort @', stopped: 3 },
   { line: 'migrate-back --to $LIVE --snapshot $OUT/back.db @', stopped: 3, ...needsEtcd },
   { line: 'check --duration 200ms @', stopped: 5 },
