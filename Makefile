@@ -33,6 +33,8 @@ export SYNOD_EXHAUSTIVE SYNOD_SEED
 
 include test/parts.mk
 
+$(foreach file,$(FILES),$(if $(filter test/%.test.ts,$(wildcard $(file))),,$(error FILES must name test files, and $(file) is none)))
+
 SLOW_FILES = $(patsubst %,test/%.test.ts,$(shell grep '^[a-z]' test/slow-files.txt))
 LEFT_OUT = $(if $(SYNOD_EXHAUSTIVE),,%.soak.test.ts $(if $(filter all,$(SLOW)),,$(SLOW_FILES)))
 selected = $(if $(FILES),$(filter $(1),$(FILES)),$(filter-out $(LEFT_OUT),$(1)))
@@ -177,7 +179,7 @@ left-out: ## list the test files that only test-all runs
 # Tiers without files are left out, because they would build their tools.
 test-files: ## run the test files in FILES=, each as its tier requires
 	$(if $(filter-out $(FILES_OF_PARTS),$(or $(FILES),none)),$(error FILES must name files of test-all, such as test/tidy.test.ts))
-	@$(MAKE) --no-print-directory --jobs 1 --keep-going test test-real $(if $(call tests_in,linux),test-linux) test-page \
+	@$(MAKE) --no-print-directory --jobs 1 --keep-going TEST= test test-real $(if $(call tests_in,linux),test-linux) test-page \
 	  $(if $(call tests_in,interop differential),interop)
 
 test-all: ## run the tests in full with a new seed; PART= selects a part of test/parts.mk

@@ -13,7 +13,7 @@ part_units := api/ bench/ check/ cli/ client/ conformance/ etcd-data/ examples/ 
   replicated-log/ rpc/ runtime/ server/ state/ status/ stress/ tls/ clients-page. package. selection. tidy.
 
 # `make apps`, `make deploy-test`, `make compat` and `make test-bench` run these.
-OWN_TARGETS := test/apps/% test/deploy/% test/compatibility/releases/% test/bench/all-rows.%
+OWN_TARGETS := test/apps/% test/deploy/% test/compatibility/releases/% test/bench/all-rows.soak.test.%
 
 patterns_of = $(foreach part,$(1),$(part_$(part):%=test/%%))
 parts_before = $(shell echo ' $(PARTS)' | sed 's/ $(1).*//')

@@ -37,9 +37,14 @@ describe('the selection of tests', () => {
     expect((await Promise.all(lines.map(filesOf))).flat().sort()).to.deep.equal(existing.sort());
   });
 
+  it('runs a whole part although TEST is set', async () => {
+    expect(await filesOf('test-all PART=system TEST=tidy')).to.include('linux/full-disk');
+  });
+
   it('fails for a file without a part, and for names that select nothing', async () => {
     expect((await make('lint part_processes=')).stderr).to.match(/no part for .*test\/processes\/tls/);
     expect((await make('test-files FILES=test/absent.test.ts')).stderr).to.include('FILES must name');
+    expect((await make('test FILES=test/absent.test.ts')).stderr).to.include('FILES must name');
     const mutants = new TestProcess([process.execPath, 'build/test/mutants/run.js', '--folder', 'src/repl']);
     expect((await mutants.exited).stderr).to.include('no mutant changes a file below src/repl');
   });
