@@ -12,8 +12,9 @@ const isBallot = (value: unknown): value is Ballot =>
 export class DecisionMonitor {
   /** The durable votes of each replica, by ballot. */
   readonly #votes = new Map<string, Map<ReplicaId, Slot>>();
-  /** Undefined before the first Prepare, which shows where the log of a restored cluster begins. */
+  /** The slots below it were decided before the run, which began with a backup or with stored disks. Undefined before the first Prepare. */
   #firstSlot: Slot | undefined;
+  readonly #reporters = new Set<ReplicaId>();
   #chosenEnd: Slot = 0;
   #decidedEnd: Slot = 0;
   /** What had been decided when a round of reads began, by replica and round. */
@@ -21,8 +22,11 @@ export class DecisionMonitor {
 
   constructor(private readonly options: MonitorOptions) {}
 
-  onPrepare(decidedEnd: Slot): void {
-    this.#firstSlot ??= decidedEnd;
+  /** Only the first such message of a replica is believed, because it shows what its disk had. */
+  onPrepareOrPromise(me: ReplicaId, decidedEnd: Slot): void {
+    if (this.#reporters.has(me)) return;
+    this.#reporters.add(me);
+    this.#firstSlot = Math.max(this.#firstSlot ?? 0, decidedEnd);
   }
 
   onDurableVote(me: ReplicaId, ballot: Ballot, acceptedEnd: Slot): void {

@@ -74,12 +74,13 @@ export class OmnipaxosMonitor implements VotingMonitor {
     switch (message.kind) {
       case 'prepare':
         this.#onPrepare(process, message.ballot);
-        this.#decisions.onPrepare(message.decidedEnd);
+        this.#decisions.onPrepareOrPromise(from, message.decidedEnd);
         this.#initialDecidedEnd(message.ballot, message.decidedEnd);
         return;
       case 'promise':
         this.#incarnations.onVote(from, incarnation);
         this.#onPromise(from, to, message);
+        this.#decisions.onPrepareOrPromise(from, message.decidedEnd);
         // A crash can come between the sync of a vote and its Accepted.
         if (message.accepted) this.#decisions.onDurableVote(from, message.accepted, message.acceptedEnd);
         return;
