@@ -105,6 +105,10 @@ export function duplex<Request, Response, Known = never>(
   return methodOf(codec, traits, {
     kind: 'duplex',
     open: (send, call) =>
-      open((response, onSent) => send(() => codec.responseSerialize(response), onSent), call),
+      open(
+        (response, onSent, expectedBytes) =>
+          send(() => codec.responseSerialize(response), onSent, expectedBytes),
+        call,
+      ),
   });
 }

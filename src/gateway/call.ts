@@ -15,7 +15,7 @@ import { statusCode } from '../grpc-server/status-code.js';
 import type { EvictingPool } from '../runtime/evicting-pool.js';
 import { endWithError, jsonType } from './errors.js';
 import { FieldConverter, responseToJson } from './json-responses.js';
-import type { Admit, ResponseRoom } from './response-room.js';
+import type { Admit, ResponseRoom, Turn } from './response-room.js';
 
 export interface GatewayCallOptions {
   readonly method: DescMethod;
@@ -66,6 +66,7 @@ export class GatewayCall implements ServerCall, FlowControl {
   /** The last part of a unary response waits for the status, so that a short response needs only one write. */
   #lastPart = noBytes;
   #line: OpenLine | undefined;
+  #turn: Turn | undefined;
   #isPaused = false;
   #onResume: (() => void) | undefined;
 
@@ -106,10 +107,31 @@ export class GatewayCall implements ServerCall, FlowControl {
     while (this.#isPaused && !this.#isEnded) await new Promise<void>((resolve) => (this.#onResume = resolve));
   }
 
-  whenTaken(send: () => void): void {
+  whenTaken(send: () => void, expectedBytes = 0): void {
     if (this.#isEnded) return;
-    if (this.isBackedUp) this.#postponed.push(send);
-    else send();
+    if (this.isBackedUp) this.#postponed.push(() => this.whenTaken(send, expectedBytes));
+    else if (expectedBytes <= shortMessageBytes) send();
+    else this.#enqueue(() => this.#encodeInTurn(send, expectedBytes), undefined);
+  }
+
+  /** The message that `send` adds inherits the turn. */
+  async #encodeInTurn(send: () => void, expectedBytes: number): Promise<void> {
+    await this.#takeTurn(expectedBytes);
+    try {
+      if (!this.#isEnded) send();
+    } finally {
+      if (this.#unsentCount === 1) this.#endTurn();
+    }
+  }
+
+  async #takeTurn(messageBytes: number): Promise<void> {
+    this.#turn = await this.options.room.takeTurn(messageBytes);
+    if (!this.#isEnded) await nextTurn();
+  }
+
+  #endTurn(): void {
+    this.#turn?.end();
+    this.#turn = undefined;
   }
 
   sendMetadata(): void {
@@ -202,15 +224,15 @@ export class GatewayCall implements ServerCall, FlowControl {
 
   /** Some clients parse each chunk as one JSON value, so a line is written at once, however long it is. */
   async #sendLine(parts: Iterable<Buffer>, messageBytes: number): Promise<void> {
-    const { room } = this.options;
-    const isLong = messageBytes > shortMessageBytes;
-    const build = async (admit: Admit): Promise<Buffer> => {
-      if (isLong) await nextTurn();
-      const line = await this.#lineOf(parts);
-      await this.#beginWithRoom(line, admit);
-      return line;
-    };
-    await this.#writeBegun(await (isLong ? room.inTurn(build) : build(room.admit)));
+    if (this.#turn === undefined && messageBytes > shortMessageBytes) await this.#takeTurn(messageBytes);
+    let line: Buffer;
+    try {
+      line = await this.#lineOf(parts);
+      await this.#beginWithRoom(line, (this.#turn ?? this.options.room).admit);
+    } finally {
+      this.#endTurn();
+    }
+    await this.#writeBegun(line);
   }
 
   async #lineOf(parts: Iterable<Buffer>): Promise<Buffer> {

@@ -1,6 +1,6 @@
 /**
  * A response that does not fit into the pool of unread responses aborts other clients, so it first gives them time to read. Until then, no
- * pool counts it. Long lines are therefore built one at a time, because one event can need a line for each of many watchers.
+ * pool counts it. Long messages are therefore encoded and converted in turns, because one event can need a line for each of many watchers.
  */
 import type { Clock } from '../runtime/clock.js';
 import type { EvictingPool } from '../runtime/evicting-pool.js';
@@ -17,11 +17,24 @@ interface Response {
 
 export type Admit = (response: Response) => Promise<unknown>;
 
-export class ResponseRoom {
+export interface Turn {
+  readonly admit: Admit;
+  readonly end: () => void;
+}
+
+/** Messages up to this size have their own queue, so that they do not wait for many much longer ones. */
+const mediumMessageBytes = 256 * 1024;
+
+class TurnQueue {
   /** A call sends one message at a time, so this chain has at most one link for each call. */
-  #lastTurn: Promise<unknown> = Promise.resolve();
+  lastEnded = Promise.resolve();
   /** How long all turns together have waited for room. */
-  #waitedMs = 0;
+  waitedMs = 0;
+}
+
+export class ResponseRoom {
+  readonly #mediumQueue = new TurnQueue();
+  readonly #longQueue = new TurnQueue();
 
   constructor(
     private readonly pool: Pick<EvictingPool<unknown>, 'usedBytes' | 'limitBytes'>,
@@ -30,15 +43,16 @@ export class ResponseRoom {
 
   readonly admit: Admit = (response) => this.#admitWithin(roomLimitMs, response);
 
-  /** Runs `build` after all earlier ones. Their waits count as its own, so stalled clients delay the whole queue only once. */
-  inTurn<Value>(build: (admit: Admit) => Promise<Value>): Promise<Value> {
-    const endMs = this.#waitedMs + roomLimitMs;
+  /** Resolves when all earlier turns have ended. Their waits count as its own, so stalled clients delay the whole queue only once. */
+  takeTurn(messageBytes: number): Promise<Turn> {
+    const queue = messageBytes <= mediumMessageBytes ? this.#mediumQueue : this.#longQueue;
+    const endMs = queue.waitedMs + roomLimitMs;
     const admit: Admit = async (response) => {
-      this.#waitedMs += await this.#admitWithin(endMs - this.#waitedMs, response);
+      queue.waitedMs += await this.#admitWithin(endMs - queue.waitedMs, response);
     };
-    const turn = this.#lastTurn.then(() => build(admit));
-    this.#lastTurn = Promise.allSettled([turn]).then(() => undefined);
-    return turn;
+    return new Promise((begin) => {
+      queue.lastEnded = queue.lastEnded.then(() => new Promise((end) => begin({ admit, end })));
+    });
   }
 
   /** Returns how long it has waited. */

@@ -75,8 +75,9 @@ export interface ServerCall {
   /**
    * Runs `send` at once, or if the client is slow, when it has taken earlier replies of its connection. `send` should encode the
    * message that it sends: until then, a reply needs no memory but its values. It does not run if the call ends before.
+   * @param expectedBytes about the length of the message; only for a `send` that sends a whole message or none
    */
-  whenTaken(send: () => void): void;
+  whenTaken(send: () => void, expectedBytes?: number): void;
   /** Sends metadata before the first message. Without this call, the first message is sent without metadata. */
   sendMetadata(metadata: readonly MetadataEntry[]): void;
   /**

@@ -180,7 +180,7 @@ export interface StreamHandler<Request> {
 }
 
 /** Sends one reply. `onSent` is called when the transport has accepted the reply under its flow control. */
-export type SendReply<Reply> = (reply: Reply, onSent?: () => void) => void;
+export type SendReply<Reply> = (reply: Reply, onSent?: () => void, expectedBytes?: number) => void;
 
 /** What a stream sends next. Undefined withdraws a reply that has become obsolete while it waited for a slow client. */
 export type Streamed = Uint8Array | MessagePart | undefined;
@@ -210,8 +210,9 @@ export function mountStream<Reply>(
         call.end(error === undefined ? ok : toCallStatus(error));
         return true;
       };
-      const send: SendReply<Reply> = (reply, onSent) => {
-        if (!signal.aborted) call.whenTaken(() => sendStreamed(call, serialize(reply), onSent));
+      const send: SendReply<Reply> = (reply, onSent, expectedBytes) => {
+        if (!signal.aborted)
+          call.whenTaken(() => sendStreamed(call, serialize(reply), onSent), expectedBytes);
       };
       const endByHandler = (error?: unknown) =>
         end(error === undefined ? undefined : handlerError(error, hooks));

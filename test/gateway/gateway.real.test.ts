@@ -60,6 +60,24 @@ describe('the JSON gateway of a replica', () => {
         await untilMetric(/^synod_watches 0$/m);
       });
 
+      it('sends long events to many watchers, of which some leave meanwhile', async () => {
+        const open = () => client.stream('/v3/watch', { create_request: { key } });
+        const streams = await Promise.all(Array.from({ length: 20 }, open));
+        for (const stream of streams) await stream.next();
+        const values = [long, base64('short'), base64('v'.repeat(50_000))];
+        for (const value of values) await client.call('/v3/kv/put', { key, value });
+        for (const stream of streams.splice(5, 10)) stream.close();
+        for (const stream of streams) {
+          const lengths: number[] = [];
+          while (lengths.length < values.length) {
+            const { events } = (await stream.next())!['result'] as { events: { kv: { value: string } }[] };
+            lengths.push(...events.map(({ kv }) => kv.value.length));
+          }
+          expect(lengths).to.deep.equal(values.map(({ length }) => length));
+          stream.close();
+        }
+      });
+
       it('sends a large revision of a watch in one line', async () => {
         const range = { key: base64('k'), range_end: base64('l') };
         for (const name of ['k1', 'k2', 'k3'])

@@ -11,10 +11,11 @@ describe('ResponseRoom', () => {
     const built: number[] = [];
     const admittedMs: number[] = [];
     for (const line of [1, 2, 3, 4])
-      void room.inTurn(async (admit) => {
+      void room.takeTurn(1e6).then(async ({ admit, end }) => {
         built.push(line);
         await admit({ bytes: 60, isEnded: () => false, begin: () => pool.set(line, 60) });
         admittedMs.push(clock.now());
+        end();
       });
     await turns();
     expect(built).to.deep.equal([1, 2]);
@@ -23,5 +24,13 @@ describe('ResponseRoom', () => {
       await turns();
     }
     expect(admittedMs).to.deep.equal([0, 1000, 1000, 1000]);
+  });
+
+  it('does not let a medium message wait for long ones', async () => {
+    const room = new ResponseRoom(new EvictingPool<number>(100, () => undefined), new FakeClock());
+    const begun: number[] = [];
+    for (const bytes of [1e6, 2e6, 4e4, 5e4]) void room.takeTurn(bytes).then(() => begun.push(bytes));
+    await turns();
+    expect(begun).to.deep.equal([1e6, 4e4]);
   });
 });

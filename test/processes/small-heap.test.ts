@@ -1,7 +1,10 @@
 import { expect } from 'chai';
+import { readFileSync } from 'node:fs';
 import { limitsFor } from '../../src/replica/limits.js';
 import { failure, put, range, remove } from '../api/etcd/etcd-client.js';
 import { base64, httpClient } from '../gateway/http-client.js';
+import { hangLimitMs } from '../support/run-settings.js';
+import { until } from '../support/until.js';
 import { flaggedCluster, ids, type FlaggedCluster } from './flagged-cluster.js';
 
 const value = 'v'.repeat(100_000);
@@ -28,6 +31,24 @@ describe('replicas with their whole state in a heap of 96 MiB', () => {
     await cluster.client(1).put(put('watched', 'v'.repeat(1_000_000)));
     for (const event of await events) expect(JSON.stringify(event).length).to.be.above(1_000_000);
     for (const stream of streams) stream.close();
+    await cluster.client(1).deleteRange(remove('watched'));
+  });
+
+  it('keep no copy of a long event for each of many stalled JSON watchers', async () => {
+    const peakMiB = () =>
+      Number(/VmHWM:\s+(\d+)/.exec(readFileSync(`/proc/${cluster.pidOf(1)}/status`, 'utf8'))![1]) / 1024;
+    const client = httpClient(cluster.addresses[0]!, 'HTTP/2');
+    const open = () => client.open('/v3/watch', { create_request: { key: base64('watched') } });
+    const calls = await Promise.all(Array.from({ length: 200 }, open));
+    for (const { response } of calls) response.on('error', () => undefined);
+    const beforeMiB = peakMiB();
+    await cluster.client(1).put(put('watched', 'v'.repeat(1_000_000)));
+    await until('most watchers are aborted', hangLimitMs, async () => {
+      const metrics = await (await fetch(`http://${cluster.addresses[0]!}/metrics`)).text();
+      return /^synod_watches [1-3]?\d$/m.test(metrics) || undefined;
+    });
+    expect(peakMiB() - beforeMiB).to.be.below(170);
+    for (const { response } of calls) response.destroy();
     await cluster.client(1).deleteRange(remove('watched'));
   });
 

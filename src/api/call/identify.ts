@@ -148,10 +148,10 @@ function openChecked(
 ): StreamHandler<Buffer> {
   // Auth can also be disabled while the stream is open, and enabled again.
   let wasUnchecked = !access.isOn;
-  const sendUnlessEnabled: SendReply<EncodeStreamed> = (response, onSent) => {
+  const sendUnlessEnabled: SendReply<EncodeStreamed> = (response, onSent, expectedBytes) => {
     const { isOn } = access;
     wasUnchecked ||= !isOn;
-    if (!(isOn && wasUnchecked)) send(response, onSent);
+    if (!(isOn && wasUnchecked)) send(response, onSent, expectedBytes);
     // The handler can be in the middle of a delivery, and its end removes its watches.
     else void Promise.resolve().then(() => call.end(authEnabled()));
   };

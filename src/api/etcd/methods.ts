@@ -120,8 +120,8 @@ function watchMethod(replica: ServiceBackend, { tasks, watches }: EtcdServices, 
       if (isClosedTo(call, replica.administration)) throw closedToClients(replica.administration);
       lengthenHistory(tasks, call)?.catch(() => undefined);
       // The stream ends only in a later turn than that in which the store closes.
-      const sendIfOpen: typeof send = (response, onSent) => {
-        if (!isClosedTo(call, replica.administration)) send(response, onSent);
+      const sendIfOpen: typeof send = (response, onSent, expectedBytes) => {
+        if (!isClosedTo(call, replica.administration)) send(response, onSent, expectedBytes);
       };
       const stream = watches.open(sendIfOpen, () => rightsOf(call), call);
       call.signal.addEventListener('abort', () => stream.close());

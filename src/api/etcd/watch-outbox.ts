@@ -19,9 +19,9 @@ export class WatchOutbox {
     private readonly onFailure: (error: unknown) => void,
   ) {}
 
-  send(encode: EncodeStreamed, onSent: () => void): void {
-    if (this.#last === undefined) this.transport(encode, onSent);
-    else this.#append(() => this.transport(encode, onSent));
+  send(encode: EncodeStreamed, onSent: () => void, expectedBytes: number): void {
+    if (this.#last === undefined) this.transport(encode, onSent, expectedBytes);
+    else this.#append(() => this.transport(encode, onSent, expectedBytes));
   }
 
   /** Later responses wait until the series resolves. It also runs if the stream has closed, so that it can release what it holds. */

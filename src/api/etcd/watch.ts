@@ -467,11 +467,12 @@ export class WatchStream {
   ): void {
     const isLight = watch !== undefined && this.#isLight(watch, bytes);
     this.#countUnsent(watch, bytes, isLight);
-    this.#outbox.send(encode, () => {
+    const onTaken = (): void => {
       this.#countUnsent(watch, -bytes, isLight);
       onSent?.();
       this.#turns.proceed();
-    });
+    };
+    this.#outbox.send(encode, onTaken, bytes);
   }
 
   #countUnsent(watch: Watch | undefined, bytes: number, isLight: boolean): void {

@@ -81,7 +81,7 @@ function callThrough(chain: Chain, method: Method, outer: ServerCall, metadata: 
     timeLimit: outer.timeLimit,
     metadata: new ReceivedMetadata(toFields(entriesOf(metadata))),
     onCancel: undefined,
-    whenTaken: (send) => outer.whenTaken(send),
+    whenTaken: (send, expectedBytes) => outer.whenTaken(send, expectedBytes),
     sendMetadata: (entries) => chain.sendMetadata(metadataOf(entries)),
     send: (message, onSent) => {
       inOrder((done) => chain.sendMessage(method.responseDeserialize(Buffer.from(message)), done));
