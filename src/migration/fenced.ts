@@ -10,7 +10,7 @@ import { ChangeoverPhase, hasChangedOver, isFencing, type Changeover } from '../
 import { clearAlarm, foreignAlarm, hasAlarm, raiseAlarm, rejectsWrites } from './alarm.js';
 import { Copy, importStateOf, isRestricted, sendStep, type MigrationOptions } from './copy.js';
 import { MigrationError, Mismatch, withOwnSignal, type Endpoints } from './endpoints.js';
-import { confirmStopped, watchUntilConfirmed } from './hold.js';
+import { checkConfirmation, confirmStopped, watchUntilConfirmed } from './hold.js';
 import { keepLeasesAlive } from './leases.js';
 import { isFrozen, otherSource, targetObstacle, type Migrated } from './migration.js';
 import { clusterIdOf, leaseIdsOf, overdueLeases, respondingClusters, revisionOf } from './reads.js';
@@ -77,7 +77,11 @@ export class FencedMigration {
       const loss = await watchUntilConfirmed(this.options, changeover);
       this.standing = 'confirmed';
       if (loss !== undefined) throw new MigrationError(loss);
-    } else await this.#checkNoOtherSource(changeover);
+    } else {
+      await this.#checkNoOtherSource(changeover);
+      this.standing = 'confirmed';
+      await checkConfirmation(this.options.etcd, changeover);
+    }
     return moved?.result ?? { revision: changeover.revision };
   }
 
@@ -114,6 +118,7 @@ export class FencedMigration {
       throw new MigrationError('there is nothing to confirm: no migration with --fence has opened Synod');
     this.standing = standingOf(state);
     if (changeover.phase === ChangeoverPhase.HOLDING) await confirmStopped(this.options, changeover);
+    else await checkConfirmation(this.options.etcd, changeover);
     return changeover.revision;
   }
 

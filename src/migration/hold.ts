@@ -8,6 +8,9 @@ import { clustersAt, headerOf, respondingClusters } from './reads.js';
 
 type OnNote = (text: string) => void;
 
+const wrongConfirmation =
+  'etcd still responds after the confirmation, so a lock can get two holders; stop all of its members now';
+
 /** Raises the alarm again if someone has disarmed it. Describes the writes that etcd has accepted; undefined if there are none. */
 async function keepFence(
   etcd: Endpoints,
@@ -48,10 +51,16 @@ export async function watchUntilConfirmed(
   // A call to a stopped etcd takes until its timeout, so neither check waits for the other. The signal of `etcd` ends the first.
   await Promise.race([poll(watchEtcd, onNote, etcd.signal), poll(isConfirmed, onNote, synod.signal)]);
   // A confirmation with a mistyped --from finds no etcd, but this command has reached etcd at its addresses.
-  if (!(await clustersAt(etcd)).includes(changeover.sourceClusterId)) return loss;
-  const danger =
-    'etcd still responds after the confirmation, so a lock can get two holders; stop all of its members now';
-  return loss === undefined ? danger : `${loss}; ${danger}`;
+  if (!(await stillResponds(etcd, changeover))) return loss;
+  return loss === undefined ? wrongConfirmation : `${loss}; ${wrongConfirmation}`;
+}
+
+const stillResponds = async (etcd: Endpoints, { sourceClusterId }: Changeover): Promise<boolean> =>
+  (await clustersAt(etcd)).includes(sourceClusterId);
+
+/** A command that finds the migration confirmed must not repeat a success that it can see to be false. */
+export async function checkConfirmation(etcd: Endpoints, changeover: Changeover): Promise<void> {
+  if (await stillResponds(etcd, changeover)) throw new MigrationError(wrongConfirmation);
 }
 
 /** A member that does not respond may just be restarting, so only the operator can confirm. One that responds proves the operator wrong. */

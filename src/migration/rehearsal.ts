@@ -88,11 +88,9 @@ export async function rehearse(
       const converted = await convert(state, database, scratch, etcd.signal);
       const { isEnabled } = await database.auth();
       const convertMs = Math.round(performance.now() - startMs);
-      return {
-        ...converted,
-        hasAuth: isEnabled,
-        times: { convertMs, compareMs: await timeReads(etcd, state) },
-      };
+      // A failed conversion leaves only a part of the keys, which cannot divide the reads.
+      const reads = converted.obstacles.length > 0 ? {} : { compareMs: await timeReads(etcd, state) };
+      return { ...converted, hasAuth: isEnabled, times: { convertMs, ...reads } };
     },
   );
   if (withFence && hasAuth && !hasCredentials) obstacles.push(needsCredentials);

@@ -34,6 +34,8 @@ const reportIntervalMs = 1500;
 /** Another run is alive if it sends a step within this time. It doubles with each takeover, because a slow link can delay steps for longer. */
 const firstStandbyMs = 4000;
 const longestStandbyMs = 300_000;
+/** A run that has kept the copy for this long has no rival, and forgets its takeovers. */
+const unrivalledMs = 3_600_000;
 const firstRetryMs = 1000;
 const longestRetryMs = 5000;
 /** Snapshots and old changes load etcd, so an attempt that keeps failing after it has fetched them is repeated ever more rarely. */
@@ -52,6 +54,8 @@ export class Trial {
   #claimStep: number | undefined;
   #proofCount = 0;
   #standbyMs = firstStandbyMs;
+  /** The index of the replica that is compared next, also after an outage. */
+  #nextTurn = 0;
   /** The replicas whose last comparison has failed. */
   readonly #unproven = new Map<string, { readonly wasDown: boolean }>();
   /** When the copy last advanced, or was current. */
@@ -189,20 +193,26 @@ export class Trial {
     return Promise.race([keepUp(), this.#prove(options, copy)]);
   }
 
-  /** Each replica has its own store, so they take turns. One that was down in its turn is compared when it returns. */
+  /** Each replica has its own store, so they take turns. One whose comparison has failed does not wait for a whole round. */
   async #prove(options: TrialOptions, copy: Copy): Promise<never> {
     const { members } = options.synod;
-    for (;;)
-      for (const member of members) {
-        const pauseMs = await this.#compare(options, member, copy);
-        const endMs = performance.now() + pauseMs;
+    for (;;) {
+      for (const member of members.slice(this.#nextTurn)) {
+        const endMs = (await this.#compare(options, member, copy)) + performance.now();
+        this.#nextTurn += 1;
         while (performance.now() < endMs) {
           await copy.pause(Math.min(endMs - performance.now(), longestRetryMs));
-          for (const other of members)
-            if (this.#unproven.get(other.name)?.wasDown === true && !(await isDown(other)))
+          // A repeated comparison loads etcd, so it happens only once in a turn, or when a replica has returned.
+          const mayRepeat = performance.now() >= endMs && !this.#unproven.has(member.name);
+          for (const other of members) {
+            const failure = this.#unproven.get(other.name);
+            if (failure !== undefined && (failure.wasDown ? !(await isDown(other)) : mayRepeat))
               await this.#compare(options, other, copy);
+          }
         }
       }
+      this.#nextTurn = 0;
+    }
   }
 
   /** Returns the pause before the next comparison. */
@@ -233,8 +243,10 @@ export class Trial {
 
   /** The reports also show other runs that this one is alive, and end an attempt whose download hangs. */
   async #keepReporting(copy: Copy): Promise<never> {
+    const startMs = performance.now();
     for (;;) {
       await this.#report(copy);
+      if (performance.now() - startMs > unrivalledMs) this.#standbyMs = firstStandbyMs;
       await copy.pause(reportIntervalMs);
     }
   }

@@ -461,6 +461,10 @@ export const describeFence = (version: string, program: readonly string[], resto
       const { exit, stdout } = await command.exited;
       expect(stdout).to.include('etcd still responds');
       expect(exit).to.equal(3);
+      for (const flag of ['--confirm', '--fence'])
+        expect((await run(flag, 3)).stdout).to.include('etcd still responds');
+      await etcd.stop();
+      await run('--confirm', 0);
     });
 
     it('stays closed while a relay that may pass clients on does not respond', async () => {
