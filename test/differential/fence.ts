@@ -574,13 +574,15 @@ export const describeFence = (version: string, program: readonly string[], resto
         await sleep(16_000);
         expect([await writable(), existsSync(file)]).to.deep.equal(['neither', true]);
         startFenced([2]);
-        await drive(async (name) => (name.endsWith('handOver') ? killMember(name) : undefined));
+        // The command cannot renew while it is stopped at a point, so the test takes over. That does not revive an overdue lease.
+        const renewals = setInterval(() => void renew(0xbacn).catch(() => false), 500);
+        await drive(async (name) => (name.endsWith('handOver') ? killMember(name) : undefined)).finally(() =>
+          clearInterval(renewals),
+        );
         expect(command.exit, command.output).to.equal(0);
         expect(passed).to.deep.equal(around('freeze', 'handOver', 'clear'));
+        expect(await renew(0xbacn), 'the lease is alive').to.equal(true);
         expect(await writable()).to.equal('etcd');
-        expect((await atEtcd(LeaseService.leaseTimeToLive, { ID: 0xbacn, keys: false })).TTL > 0n).to.equal(
-          true,
-        );
         await expectNoLoss(atEtcd);
       });
     });
