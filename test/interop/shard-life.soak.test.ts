@@ -68,7 +68,9 @@ describe('a store that outgrows one group', () => {
       return code === 0 ? undefined : stderr;
     };
     const expectAll = async () => {
-      const { stdout, stderr } = await etcdctl(root.addresses, ['get', '--prefix', '/tenants/']);
+      // The list has about 200 MB, so only a hang may end it.
+      const list = ['get', '--prefix', '/tenants/', `--command-timeout=${hangLimitMs}ms`];
+      const { stdout, stderr } = await etcdctl(root.addresses, list);
       const lines = stdout.split('\n');
       const found = new Map(
         lines.flatMap((key, index) => (index % 2 === 0 ? [[key, lines[index + 1]] as const] : [])),
