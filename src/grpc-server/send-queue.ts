@@ -41,6 +41,7 @@ export class SendQueue {
   private readonly postponed = new Map<QueuedStream, (() => void)[]>();
   private postponedBytes = 0;
   private isRunning = false;
+  private nextRun: NodeJS.Immediate | undefined;
 
   constructor(
     private readonly writer: FrameWriter,
@@ -96,8 +97,12 @@ export class SendQueue {
   remove(stream: QueuedStream): void {
     this.waiting.delete(stream);
     this.dropPostponed(stream);
-    // The queue may have room again.
-    if (this.postponed.size > 0) this.run();
+    if (this.postponed.size === 0) return;
+    // The queue may have room again. Calls often end together, so a reply that is encoded now would be the next to be dropped.
+    this.nextRun ??= setImmediate(() => {
+      this.nextRun = undefined;
+      this.run();
+    });
   }
 
   /** @throws ConnectionError */
