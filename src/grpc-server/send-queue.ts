@@ -41,6 +41,7 @@ export class SendQueue {
   private readonly postponed = new Map<QueuedStream, (() => void)[]>();
   private postponedBytes = 0;
   private isRunning = false;
+  /** Postponed replies wait for it. */
   private nextRun: NodeJS.Immediate | undefined;
 
   constructor(
@@ -97,7 +98,7 @@ export class SendQueue {
   remove(stream: QueuedStream): void {
     this.waiting.delete(stream);
     this.dropPostponed(stream);
-    if (this.postponed.size === 0) return;
+    if (this.postponed.size === 0 || this.isRunning) return;
     // The queue may have room again. Calls often end together, so a reply that is encoded now would be the next to be dropped.
     this.nextRun ??= setImmediate(() => {
       this.nextRun = undefined;
@@ -122,7 +123,7 @@ export class SendQueue {
     if (this.isRunning) return;
     this.isRunning = true;
     do this.sendWaiting();
-    while (!this.isFull && this.sendPostponed());
+    while (!this.isFull && this.nextRun === undefined && this.sendPostponed());
     this.isRunning = false;
   }
 

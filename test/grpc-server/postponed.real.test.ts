@@ -63,25 +63,30 @@ describe('a call with postponed responses', () => {
     expect(cancellations).to.equal(1);
   });
 
-  it('is not encoded if the client cancels it together with the calls before it', async () => {
-    let encoded = 0;
-    const server = serving((call) =>
-      call.whenTaken(() => {
-        encoded += 1;
-        call.reply(Buffer.alloc(queueLimitBytes));
-      }),
-    );
-    const client = new FrameClient(server, [preface, settings(setting.initialWindowSize, 0)]);
-    const cancelled = Array.from({ length: 50 }, (_, index) => 2 * index + 1);
-    client.send(
-      ...[...cancelled, 101].map((id) => unaryRequest(id, '/late')),
-      frame(frameType.ping, 0, 0, Buffer.alloc(8)),
-    );
-    await client.frame(frameType.ping);
-    client.send(Buffer.concat(cancelled.map((id) => frame(frameType.rstStream, 0, id, uint32(8)))));
-    await client.frame(frameType.headers, 101);
-    expect(encoded).to.equal(2);
-  });
+  for (const windowUpdates of [[], [frame(frameType.windowUpdate, 0, 0, uint32(1))]])
+    it(`is not encoded if the client cancels it with the calls before it, and sends ${windowUpdates.length} window updates for each`, async () => {
+      let encoded = 0;
+      const server = serving((call) =>
+        call.whenTaken(() => {
+          encoded += 1;
+          call.reply(Buffer.alloc(queueLimitBytes));
+        }),
+      );
+      const client = new FrameClient(server, [preface, settings(setting.initialWindowSize, 0)]);
+      const cancelled = Array.from({ length: 50 }, (_, index) => 2 * index + 1);
+      client.send(
+        ...[...cancelled, 101].map((id) => unaryRequest(id, '/late')),
+        frame(frameType.ping, 0, 0, Buffer.alloc(8)),
+      );
+      await client.frame(frameType.ping);
+      client.send(
+        Buffer.concat(
+          cancelled.flatMap((id) => [frame(frameType.rstStream, 0, id, uint32(8)), ...windowUpdates]),
+        ),
+      );
+      await client.frame(frameType.headers, 101);
+      expect(encoded).to.equal(2);
+    });
 
   it('reports the error of its API if the values of a unary response are gone', async () => {
     const server = echoServer({ onHandlerError: () => undefined });
