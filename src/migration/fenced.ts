@@ -80,7 +80,7 @@ export class FencedMigration {
     } else {
       await this.#checkNoOtherSource(changeover);
       this.standing = 'confirmed';
-      await checkConfirmation(this.options.etcd, changeover);
+      await checkConfirmation(this.options, changeover);
     }
     return moved?.result ?? { revision: changeover.revision };
   }
@@ -118,7 +118,7 @@ export class FencedMigration {
       throw new MigrationError('there is nothing to confirm: no migration with --fence has opened Synod');
     this.standing = standingOf(state);
     if (changeover.phase === ChangeoverPhase.HOLDING) await confirmStopped(this.options, changeover);
-    else await checkConfirmation(this.options.etcd, changeover);
+    else await checkConfirmation(this.options, changeover);
     return changeover.revision;
   }
 

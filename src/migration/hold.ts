@@ -59,8 +59,16 @@ const stillResponds = async (etcd: Endpoints, { sourceClusterId }: Changeover): 
   (await clustersAt(etcd)).includes(sourceClusterId);
 
 /** A command that finds the migration confirmed must not repeat a success that it can see to be false. */
-export async function checkConfirmation(etcd: Endpoints, changeover: Changeover): Promise<void> {
+export async function checkConfirmation(
+  { etcd, onNote }: Clusters & { readonly onNote: OnNote },
+  changeover: Changeover,
+): Promise<void> {
   if (await stillResponds(etcd, changeover)) throw new MigrationError(wrongConfirmation);
+  // A server that refuses the call can be Synod, which may have taken over the addresses.
+  await respondingClusters(etcd, true).catch((error: unknown) => {
+    if (!(error instanceof MigrationError)) throw error;
+    onNote(`warning: etcd may still be running: ${error.message}`);
+  });
 }
 
 /** A member that does not respond may just be restarting, so only the operator can confirm. One that responds proves the operator wrong. */

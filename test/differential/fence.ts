@@ -112,7 +112,7 @@ export const describeFence = (version: string, program: readonly string[], resto
       return isSynod ? 'Synod' : isEtcd ? 'etcd' : 'neither';
     }
 
-    async function renew(ID: bigint): Promise<boolean> {
+    async function renew(ID: bigint, timeoutMs = 1000): Promise<boolean> {
       const channel = openQuietChannel(parseAddress(etcd.address));
       const metadata = new Metadata();
       metadata.set('token', token);
@@ -123,7 +123,7 @@ export const describeFence = (version: string, program: readonly string[], resto
           [{ ID }],
           metadata,
           undefined,
-          1000,
+          timeoutMs,
         ))
           return TTL > 0n;
         return false;
@@ -463,8 +463,11 @@ export const describeFence = (version: string, program: readonly string[], resto
       expect(exit).to.equal(3);
       for (const flag of ['--confirm', '--fence'])
         expect((await run(flag, 3)).stdout).to.include('etcd still responds');
+      const unverified = start(['--confirm', `--from-ca=${clientTls.cert}`]);
+      await unverified.drive();
+      expect(unverified.command.output).to.include('etcd may still be running');
       await etcd.stop();
-      await run('--confirm', 0);
+      expect((await run('--confirm', 0)).output).to.not.include('may still be running');
     });
 
     it('stays closed while a relay that may pass clients on does not respond', async () => {
@@ -581,7 +584,7 @@ export const describeFence = (version: string, program: readonly string[], resto
         );
         expect(command.exit, command.output).to.equal(0);
         expect(passed).to.deep.equal(around('freeze', 'handOver', 'clear'));
-        expect(await renew(0xbacn), 'the lease is alive').to.equal(true);
+        expect(await renew(0xbacn, hangLimitMs), 'the lease is alive').to.equal(true);
         expect(await writable()).to.equal('etcd');
         await expectNoLoss(atEtcd);
       });
