@@ -123,6 +123,9 @@ describe('floods of writes at a replica with a heap of 256 MiB', function () {
 
   it('fail within that memory without a leader', async () => {
     await cluster.kill([2, 3]);
-    expect(await flood(8, 400, 1_000_000)).to.have.lengthOf(400);
+    const errors = await flood(8, 400, 1_000_000);
+    expect(errors).to.have.lengthOf(400);
+    for (const error of errors)
+      expect(error).to.match(/no leader|request timed out|no connection available|too many requests/);
   });
 });
