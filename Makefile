@@ -34,9 +34,11 @@ export SYNOD_EXHAUSTIVE SYNOD_SEED
 include test/parts.mk
 
 $(foreach file,$(FILES),$(if $(filter test/%.test.ts,$(wildcard $(file))),,$(error FILES must name test files, and $(file) is none)))
+# The target of one tier would succeed without running the files of another.
+$(if $(and $(FILES),$(filter 0,$(MAKELEVEL)),$(filter test test-real test-linux test-page interop,$(MAKECMDGOALS))),$(error only test-files takes FILES))
 
 SLOW_FILES = $(patsubst %,test/%.test.ts,$(shell grep '^[a-z]' test/slow-files.txt))
-LEFT_OUT = $(if $(SYNOD_EXHAUSTIVE),,%.soak.test.ts $(if $(filter all,$(SLOW)),,$(SLOW_FILES)))
+LEFT_OUT = $(if $(filter 1,$(SYNOD_EXHAUSTIVE)),,%.soak.test.ts $(if $(filter all,$(SLOW)),,$(SLOW_FILES)))
 selected = $(if $(FILES),$(filter $(1),$(FILES)),$(filter-out $(LEFT_OUT),$(1)))
 
 # The folder or the name of a test file determines its tier; see docs/internals/testing.md.
@@ -184,9 +186,11 @@ test-files: ## run the test files in FILES=, each as its tier requires
 
 test-all: ## run the tests in full with a new seed; PART= selects a part of test/parts.mk
 	$(if $(filter-out $(PARTS),$(or $(PART),none)),$(error PART must be one of: $(PARTS)))
+	@rm -rf build/crashes
 	@$(MAKE) --no-print-directory --jobs 1 --keep-going test-files $(if $(filter labs,$(PART)),test-labs-on-disks) SYNOD_EXHAUSTIVE=1 \
 	  SYNOD_SEED=$(if $(filter file,$(origin SYNOD_SEED)),$$(node -p 'crypto.randomInt(2 ** 31)'),$(SYNOD_SEED)) \
 	  FILES='$(foreach part,$(PART),$(call files_of,$(part)))'
+	@! ls build/crashes/*.log 2> /dev/null || { echo 'these processes have crashed' >&2; exit 1; }
 
 lint-parts:
 	$(if $(FILES_WITHOUT_PART),$(error test/parts.mk has no part for $(FILES_WITHOUT_PART)))

@@ -45,6 +45,7 @@ describe('the selection of tests', () => {
     expect((await make('lint part_processes=')).stderr).to.match(/no part for .*test\/processes\/tls/);
     expect((await make('test-files FILES=test/absent.test.ts')).stderr).to.include('FILES must name');
     expect((await make('test FILES=test/absent.test.ts')).stderr).to.include('FILES must name');
+    expect((await make('test-real FILES=test/tidy.test.ts')).stderr).to.include('only test-files takes');
     const mutants = new TestProcess([process.execPath, 'build/test/mutants/run.js', '--folder', 'src/repl']);
     expect((await mutants.exited).stderr).to.include('no mutant changes a file below src/repl');
   });
