@@ -3,6 +3,7 @@
  * CPU time. The limit in real time catches a replica that is idle and waits for good.
  */
 import { status } from '@grpc/grpc-js';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { KVService } from '../../gen/etcdserverpb/rpc.js';
 import { InspectServiceService } from '../../gen/synod/inspect/v1/inspect.js';
 import { remove } from '../api/etcd/etcd-client.js';
@@ -18,6 +19,8 @@ const freezeLimitCpuMs = 10_000;
 const progressLimitCpuMs = 90_000;
 const sampleIntervalMs = 50;
 const probeIntervalMs = 250;
+/** A call can be lost, so another one follows. The first still counts: on a busy machine, every write can take longer than this. */
+const overlapAfterMs = 30_000;
 /** While this process is busy itself, a response can be waiting unread, so a late sample counts for no more than this. */
 const sampleLimitMs = 500;
 
@@ -29,13 +32,16 @@ class Probe {
 
   async repeat(child: SynodProcess, verdict: Verdict, send: () => Call): Promise<void> {
     while (child.isRunning) {
-      if ((await send().drain()) === status.OK) {
-        this.cpuMs = 0;
-        this.realMs = 0;
-        this.hasSucceeded = true;
-      }
+      await Promise.race([this.#attempt(send()), sleep(overlapAfterMs, undefined, { ref: false })]);
       await verdict.sleep(probeIntervalMs);
     }
+  }
+
+  async #attempt(call: Call): Promise<void> {
+    if ((await call.drain()) !== status.OK) return;
+    this.cpuMs = 0;
+    this.realMs = 0;
+    this.hasSucceeded = true;
   }
 }
 
@@ -55,7 +61,7 @@ export async function monitor(
   // A deletion also succeeds while the quota is full.
   verdict.supervise(
     write.repeat(child, verdict, () =>
-      connection.send(KVService.deleteRange, remove('probe'), { 'grpc-timeout': '30S' }),
+      connection.send(KVService.deleteRange, remove('probe'), { 'grpc-timeout': '600S' }),
     ),
   );
   const fail = (cause: string) => verdict.fail(`${name} ${cause}`, child.lastLines());
@@ -85,6 +91,7 @@ export async function monitor(
     verdict.longestFreezeMs = Math.max(verdict.longestFreezeMs, freezeMs);
     if (freezeMs > freezeLimitCpuMs)
       fail(`is frozen: no response in ${freezeLimitCpuMs / 1000} s of CPU time`);
+    verdict.longestWriteMs = Math.max(verdict.longestWriteMs, write.cpuMs);
     if (write.cpuMs > progressLimitCpuMs || write.realMs > waitLimitMs)
       fail(
         `makes no progress: no write in ${Math.round(write.realMs / 1000)} s, with ${Math.round(write.cpuMs / 1000)} s of CPU time`,

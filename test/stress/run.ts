@@ -79,7 +79,8 @@ function commandFor(seed: number, features: readonly string[]): string {
 const figuresOf = (verdicts: readonly Verdict[]): string => {
   const memoryBytes = Math.max(...verdicts.map(({ peakMemoryBytes }) => peakMemoryBytes));
   const freezeMs = Math.max(...verdicts.map(({ longestFreezeMs }) => longestFreezeMs));
-  return `peak anonymous memory ${Math.round(memoryBytes / mebibyte)} MiB, at most ${(freezeMs / 1000).toFixed(1)} s of CPU time without a response`;
+  const writeMs = Math.max(...verdicts.map(({ longestWriteMs }) => longestWriteMs));
+  return `peak anonymous memory ${Math.round(memoryBytes / mebibyte)} MiB, at most ${(freezeMs / 1000).toFixed(1)} s of CPU time without a response, and ${Math.round(writeMs / 1000)} s without a write`;
 };
 
 const verdicts: Verdict[] = [];

@@ -29,6 +29,7 @@ export class Verdict {
   readonly outcomes = new Map<string, number>();
   peakMemoryBytes = 0;
   longestFreezeMs = 0;
+  longestWriteMs = 0;
   readonly #stop = new AbortController();
   readonly signal: AbortSignal = this.#stop.signal;
 
