@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { KVService } from '../../gen/etcdserverpb/rpc.js';
 import { InspectServiceService } from '../../gen/synod/inspect/v1/inspect.js';
 import { remove } from '../api/etcd/etcd-client.js';
-import type { Call, Connection } from './connection.js';
+import { attempt, type Call, type Connection } from './connection.js';
 import { mebibyte } from './draws.js';
 import type { SynodProcess } from './process.js';
 import { machineSpeed, waitLimitMs, type Verdict } from './verdict.js';
@@ -45,6 +45,16 @@ class Probe {
   }
 }
 
+/** Before its first write, a process may have to copy the state and to repeat minutes of deletions. Each slot of that is progress. */
+async function followCatchUp(child: SynodProcess, connection: Connection, write: Probe, verdict: Verdict) {
+  let last: bigint | undefined;
+  while (child.isRunning && !write.hasSucceeded) {
+    const applied = (await attempt(connection.call(InspectServiceService.getStatus, {})))?.slots?.applied;
+    if (applied !== undefined && applied !== last) [last, write.cpuMs] = [applied, 0];
+    await verdict.sleep(4 * probeIntervalMs);
+  }
+}
+
 /** Runs until the process ends. The connection must have no other calls. */
 export async function monitor(
   name: string,
@@ -64,6 +74,7 @@ export async function monitor(
       connection.send(KVService.deleteRange, remove('probe'), { 'grpc-timeout': '600S' }),
     ),
   );
+  verdict.supervise(followCatchUp(child, connection, write, verdict));
   const fail = (cause: string) => verdict.fail(`${name} ${cause}`, child.lastLines());
 
   let before = { cpuMs: 0, realMs: performance.now() };
