@@ -47,7 +47,7 @@ class Probe {
 
 /** Before its first write, a process may have to copy the state and to repeat minutes of deletions. Each slot of that is progress. */
 async function followCatchUp(child: SynodProcess, connection: Connection, write: Probe, verdict: Verdict) {
-  let last: bigint | undefined;
+  let last: number | undefined;
   while (child.isRunning && !write.hasSucceeded) {
     const applied = (await attempt(connection.call(InspectServiceService.getStatus, {})))?.slots?.applied;
     if (applied !== undefined && applied !== last) [last, write.cpuMs] = [applied, 0];
