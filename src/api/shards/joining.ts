@@ -152,6 +152,8 @@ export class Joining {
       settings: { clock },
       closing,
     } = this.group.local.options;
+    // Once the cluster has responded, the address is right, so the client can retry after any outage.
+    let hasResponded = !isTrial;
     for (let endMs = clock.now() + enrolmentMs.limit, attempt = 1; ; attempt += 1) {
       try {
         const {
@@ -175,9 +177,8 @@ export class Joining {
         if (closing.aborted) throw error;
         const problem = `cannot add the cluster at the peer address ${address}: ${describeCallError(errorMessage(error))}`;
         if (error instanceof CallError && error.reason === 'UNKNOWN_ORIGIN') throw error;
-        // The cluster has responded before, so the address is right and the client can retry.
-        if (error instanceof CallError && error.reason === 'OUTCOME_UNKNOWN' && clock.now() >= endMs)
-          throw new GroupUnavailable(problem);
+        hasResponded ||= error instanceof CallError && error.reason === 'OUTCOME_UNKNOWN';
+        if (hasResponded && isOutage(error) && clock.now() >= endMs) throw new GroupUnavailable(problem);
         if (!isOutage(error) || (clock.now() >= endMs && attempt >= leastEnrolmentAttempts))
           throw shardsRefused(problem);
         await clock.sleep(enrolmentMs.pause, closing);

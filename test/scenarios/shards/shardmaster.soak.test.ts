@@ -83,25 +83,40 @@ describe('shardmaster', () => {
     { groups: 1, replicas: 3, optionsOf: () => ({ electionTimeoutMs: 2000 }) },
   );
 
-  let stall: Promise<unknown> | undefined;
+  // Only the enrolment names group 1. If an earlier write stalled, the new group would never respond, as if its address were wrong.
+  let beforeEnrolment: (() => Promise<unknown>) | undefined;
   const wrapDisk = (real: Disk): Disk => ({
     ...real,
     open: async (name, options) => {
       const file = await real.open(name, options);
-      return { ...file, datasync: () => Promise.resolve(stall).then(() => file.datasync()) };
+      const write = async (offset: number, bytes: Uint8Array) => {
+        if (Buffer.from(bytes).includes('group-1')) await beforeEnrolment?.();
+        await file.write(offset, bytes);
+      };
+      return { ...file, write };
     },
   });
-  shardScenario(
-    'a join can be retried if the new group stalls',
-    async (groups) => {
-      const channel = groups.owned(openChannel(parseAddress(groups.endpoints(1)[0]!)));
-      const request = { peerAddresses: [groups.replicas(2)[0]!.peerAddress] };
-      stall = unaryCall(channel, shards.join)(request, { timeoutMs: hangLimitMs }).catch(
-        (error: unknown) => error,
-      );
-      expect(await stall).to.include({ code: 'UNAVAILABLE' });
-      expect(await groups.join(2)).to.deep.equal([2]);
-    },
-    { groups: 2, replicas: 1, optionsOf: (group) => (group === 2 ? { wrapDisk } : {}) },
-  );
+  for (const stops of [false, true])
+    shardScenario(
+      `a join can be retried if the new group ${stops ? 'stops' : 'stalls'}`,
+      async (groups) => {
+        const channel = groups.owned(openChannel(parseAddress(groups.endpoints(1)[0]!)));
+        const request = { peerAddresses: [groups.replicas(2)[0]!.peerAddress] };
+        const failure = unaryCall(channel, shards.join)(request, { timeoutMs: hangLimitMs }).catch(
+          (error: unknown) => error,
+        );
+        let stopped: Promise<void> | undefined;
+        beforeEnrolment = () => {
+          if (stops) stopped ??= groups.stop(2);
+          return failure;
+        };
+        const error = await failure;
+        beforeEnrolment = undefined;
+        await stopped;
+        expect(error, String(error)).to.include({ code: 'UNAVAILABLE' });
+        await groups.start(2);
+        expect(await groups.join(2)).to.deep.equal([2]);
+      },
+      { groups: 2, replicas: 1, optionsOf: (group) => (group === 2 ? { wrapDisk } : {}) },
+    );
 });
