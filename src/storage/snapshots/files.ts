@@ -53,6 +53,7 @@ function numberIn(name: string): number | undefined {
 export class SnapshotFiles {
   private readonly sizes = new Map<number, number>();
   private begun = 0;
+  private lastRemoval: Promise<void> = Promise.resolve();
 
   private constructor(
     private readonly disk: Disk,
@@ -110,27 +111,32 @@ export class SnapshotFiles {
     }
   }
 
-  /** Removes all snapshots older than `through`, whose snapshot must exist. @throws StorageFailure */
+  /** Removes all snapshots older than `through`. Its snapshot or a newer one must exist. @throws StorageFailure */
   async removeOlder(through: Slot | undefined): Promise<void> {
     const limit = snapshotNumber(through);
-    if (!this.sizes.has(limit))
+    if (![...this.sizes.keys()].some((number) => number >= limit))
       throw new Error(`${nameOf(limit)} does not exist, so older snapshots must be kept`);
-    const older = [...this.sizes.keys()].filter((number) => number < limit);
-    await this.removeAll(older.sort((left, right) => left - right));
+    await this.removeAll((number) => number < limit);
   }
 
   /** Removes a snapshot if it exists. @throws StorageFailure */
   async remove(through: Slot | undefined): Promise<void> {
-    await this.removeAll([snapshotNumber(through)].filter((number) => this.sizes.has(number)));
+    await this.removeAll((number) => number === snapshotNumber(through));
   }
 
-  private async removeAll(numbers: readonly number[]): Promise<void> {
-    for (const number of numbers) {
-      await wrapErrors(`the removal of ${nameOf(number)}`, () => this.disk.remove(nameOf(number)));
-      this.sizes.delete(number);
-      this.trace('snapshot-removed');
-    }
-    if (numbers.length > 0) await syncDirectory(this.disk);
+  /** Removals take turns, because a local snapshot and one fetched from a peer can replace the same file at the same time. */
+  private removeAll(isChosen: (number: number) => boolean): Promise<void> {
+    const removal = this.lastRemoval.then(async () => {
+      const numbers = [...this.sizes.keys()].filter(isChosen).sort((left, right) => left - right);
+      for (const number of numbers) {
+        await wrapErrors(`the removal of ${nameOf(number)}`, () => this.disk.remove(nameOf(number)));
+        this.sizes.delete(number);
+        this.trace('snapshot-removed');
+      }
+      if (numbers.length > 0) await syncDirectory(this.disk);
+    });
+    this.lastRemoval = removal.catch(() => undefined);
+    return removal;
   }
 }
 

@@ -9,6 +9,8 @@ import { current, Software, type AnyClerk } from '../software.js';
 import { builtRelease, releases } from './release.js';
 
 const hold = '--hold-state-version';
+/** Releases before 0.6.0 can exit if they finish a snapshot of their own while they install another. */
+const noOwnSnapshot = ['--log-limit-slots', '100000', '--log-limit-bytes', '256MiB'];
 
 /** Appends numbers to a key, and reads after each that all were executed once and in order. */
 class Counter {
@@ -95,7 +97,7 @@ describe('a rolling upgrade under the clerks of a release', () => {
         expect(await cluster.stateVersion()).to.equal(stateVersion);
 
         // The older release installs a snapshot of the current one, and opens the directories that it has written.
-        await catchUpBySnapshot(cluster, first, release, contents);
+        await catchUpBySnapshot(cluster, first, release, contents, ...noOwnSnapshot);
         await restart(others, release);
         await expectContents(cluster, release, contents);
 

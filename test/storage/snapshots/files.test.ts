@@ -315,7 +315,7 @@ describe('snapshot files', () => {
     const disk = emptyDisk();
     for (const through of [undefined, 1, 6, 9]) await save(disk, through, 'x');
     const files = await SnapshotFiles.open(disk);
-    await rejection(files.removeOlder(7), Error);
+    await rejection(files.removeOlder(10), Error);
     expect(files.list()).to.have.length(4);
     await files.removeOlder(6);
     expect(throughs(files)).to.deep.equal([9, 6]);
@@ -324,6 +324,26 @@ describe('snapshot files', () => {
     expect(throughs(files)).to.deep.equal([6]);
     expect(await disk.crash('nothing').list()).to.deep.equal([name(7)]);
   });
+
+  // A replica can finish its own snapshot while it installs that of a peer.
+  for (const [first, second] of [
+    [6, 9],
+    [9, 6],
+    [9, 9],
+  ]) {
+    it(`are removed once if the removals before ${first} and ${second} overlap`, async () => {
+      for (let delayTicks = 0; delayTicks < 100; delayTicks += 1) {
+        const disk = emptyDisk();
+        for (const through of [undefined, 1, 6, 9]) await save(disk, through, 'x');
+        const files = await SnapshotFiles.open(disk);
+        const removal = files.removeOlder(first);
+        for (let tick = 0; tick < delayTicks; tick += 1) await Promise.resolve();
+        await Promise.all([removal, files.removeOlder(second)]);
+        expect(throughs(files)).to.deep.equal([9]);
+        expect(await disk.crash('nothing').list()).to.deep.equal([name(10)]);
+      }
+    });
+  }
 
   it('leave no partial file on a full disk after a cancellation', async () => {
     const spaceNeeded = 512 + 16 + 350 + 24;
