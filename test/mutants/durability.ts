@@ -17,6 +17,18 @@ export const durabilityMutants: readonly Mutant[] = [
     ],
   },
   {
+    name: 'snapshot-removed-twice',
+    rule: 'a replica that writes one snapshot and installs another removes each older one once',
+    engine: 'omnipaxos',
+    edits: [
+      {
+        file: 'storage/snapshots/files.js',
+        find: 'this.lastRemoval = removal.catch(() => undefined);',
+        replace: '',
+      },
+    ],
+  },
+  {
     name: 'promise-before-sync',
     rule: 'R2: a promise is sent only after its sync',
     engine,

@@ -19,6 +19,8 @@ export interface DiskLatency {
 const shortestSyncMs = 0.1;
 /** Share of slow syncs while a `slow-disk` fault is active. */
 const slowDiskFraction = 0.5;
+/** Freeing the blocks of a large file takes long enough for other work on the directory to overlap with it. */
+const snapshotRemovalMs = 400;
 const hangPollMs = 100;
 
 /** A machine with a disk and at most one server process. */
@@ -122,6 +124,7 @@ export class Machine {
         trace?.add(`${time.nowMs.toFixed(3)} ${process.name} writes ${file} ${offset} ${traceText(bytes)}`);
         return undefined;
       }
+      if (kind === 'remove' && file.startsWith('snapshot-')) return process.clock.sleep(snapshotRemovalMs);
       if (kind !== 'datasync' && kind !== 'sync-directory') return undefined;
       trace?.add(`${time.nowMs.toFixed(3)} ${process.name} ${kind} ${file}`);
       return process.clock.sleep(this.adjustSyncMs(this.#syncMs()));
