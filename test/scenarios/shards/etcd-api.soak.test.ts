@@ -25,6 +25,7 @@ describe('the etcd API over three groups', () => {
           (await client.unary(LockService.lock)({ name: Buffer.from('4/lock'), lease: await lease() })).key,
         ),
       );
+      const allLocked = Promise.all(locks);
       const name = Buffer.from('4/election');
       const campaign = async (index: number, value: string) =>
         (
@@ -68,12 +69,15 @@ describe('the etcd API over three groups', () => {
       const revisions = events.map(({ kv }) => Number(kv!.modRevision));
       expect(revisions).to.deep.equal(revisions.toSorted((one, other) => one - other));
       for (const [index, client] of clients.entries()) {
-        await eventually('the next client has the lock', () => holders.length > index);
+        await Promise.race([
+          allLocked,
+          eventually(`${index + 1} clients have had the lock`, () => holders.length > index),
+        ]);
         expect(holders).to.have.length(index + 1);
         await client.unary(LockService.unlock)({ key: holders[index]! });
       }
       await clients[0]!.unary(election.resign)({ leader });
-      await Promise.all([successor, ...locks]);
+      await Promise.all([successor, allLocked]);
       await expectObserved('second');
       await observed.return(undefined);
     },
