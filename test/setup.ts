@@ -5,16 +5,22 @@ import { seed } from './support/run-settings.js';
 // Mocha loads this file before all tests, so that the seed of a run also determines its property tests.
 fc.configureGlobal({ seed });
 
-const rejections = new Set<unknown>();
+/** For each reason, the test that began last. */
+const rejections = new Map<unknown, string>();
+let title = '';
 
 // A rejection that would end a real process must fail its test file. The workers of mocha ignore it, and drop all listeners after each file.
-export const mochaHooks = {
+export const mochaHooks: Mocha.RootHookObject = {
   beforeAll() {
-    process.on('unhandledRejection', (reason) => rejections.add(reason));
+    process.on('unhandledRejection', (reason) => rejections.set(reason, title));
+  },
+  beforeEach(this: Mocha.Context) {
+    title = this.currentTest?.fullTitle() ?? '';
   },
   afterAll() {
-    const reasons = [...rejections].map((reason) => inspect(reason));
+    const found = [...rejections].map(([reason, test]) => `${test}: ${inspect(reason)}`);
     rejections.clear();
-    if (reasons.length > 0) throw new Error(`unhandled rejections:\n${reasons.join('\n')}`);
+    if (found.length > 0)
+      throw new Error(`${found.length} unhandled rejections:\n${found.slice(0, 5).join('\n')}`);
   },
 };

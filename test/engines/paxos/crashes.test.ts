@@ -7,6 +7,7 @@ import { compareBallots, type Ballot } from '../../../src/replicated-log/ballot.
 import { turns } from '../../support/fake-clock.js';
 import { ballots, textOf, valueOf } from '../../support/paxos-values.js';
 import { fromTwo, peerWorld, type PeerWorld } from '../../support/peer-world.js';
+import { headerBetween } from '../../support/registries.js';
 import { CrashingJournal } from './crashing-journal.js';
 
 const lastSlot = 3;
@@ -25,7 +26,7 @@ const events: fc.Arbitrary<Event[]> = fc.array(
       arbitrary: fc.record({
         kind: fc.constantFrom('prepare' as const, 'accept' as const),
         slot: slots,
-        ballot: ballots,
+        ballot: ballots.filter(({ replica }) => replica !== 1),
       }),
     },
     { weight: 2, arbitrary: fc.record({ kind: fc.constant('decide' as const), slot: slots }) },
@@ -122,8 +123,10 @@ class CrashingPeer {
       if (body.kind === 'promise') this.answered.promises.push({ slot, ballot });
       if (body.kind === 'accept-ok') this.answered.votes.push({ slot, ballot });
     };
-    if (kind === 'prepare') void this.peer.handlePrepare(fromTwo({ slot, ballot })).then(noted);
-    else void this.peer.handleAccept(fromTwo({ slot, ballot, value: valueUnder(slot, ballot) })).then(noted);
+    const header = headerBetween(ballot.replica, 1);
+    const body = { slot, ballot, value: valueUnder(slot, ballot) };
+    if (kind === 'prepare') void this.peer.handlePrepare({ header, body: { slot, ballot } }).then(noted);
+    else void this.peer.handleAccept({ header, body }).then(noted);
   }
 
   #crash(): void {

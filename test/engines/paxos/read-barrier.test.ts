@@ -110,7 +110,7 @@ describe('the Paxos read barrier', () => {
     await world.peer.handleDecide(fromTwo({ slot: 3, value: own }));
     await world.peer.handleAccept(fromTwo({ slot: 9, ballot: ballotOf(1, 2), value: own }));
     answer(world.two, 2);
-    void barrier.wait(never());
+    barrier.wait(never()).catch(() => undefined);
     await turns();
     expect(slots()).to.deep.equal([9]);
   });
@@ -118,11 +118,11 @@ describe('the Paxos read barrier', () => {
   it('ignores slots that are only promised and waits at least for the floor', async () => {
     await world.peer.handlePrepare(fromTwo({ slot: 9, ballot: ballotOf(1, 2) }));
     answer(world.two, undefined);
-    void barrier.wait(never());
+    barrier.wait(never()).catch(() => undefined);
     await turns();
     expect(slots()).to.deep.equal([-1]);
     await world.peer.installSnapshot(5);
-    void barrier.wait(never());
+    barrier.wait(never()).catch(() => undefined);
     await turns();
     expect(slots()).to.deep.equal([-1, 5]);
   });
@@ -130,7 +130,7 @@ describe('the Paxos read barrier', () => {
   it('passes with a minority down, counting the local acceptor', async () => {
     world.three.answers.reach = () => 'silence';
     answer(world.two, 4);
-    void barrier.wait(never());
+    barrier.wait(never()).catch(() => undefined);
     await turns();
     expect(slots()).to.deep.equal([4]);
   });
@@ -179,7 +179,7 @@ describe('the Paxos read barrier', () => {
   it('discards the answers of a failed round', async () => {
     world.two.answers.reach = () => 'lost';
     world.three.answers.reach = () => 'lost';
-    void barrier.wait(never());
+    barrier.wait(never()).catch(() => undefined);
     await turns();
     await world.peer.handleAccept(fromTwo({ slot: 6, ballot: ballotOf(1, 2), value: own }));
     answer(world.two, 4);
