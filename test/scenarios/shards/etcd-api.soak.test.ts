@@ -12,6 +12,8 @@ describe('the etcd API over three groups', () => {
     'a watch, a paged list, a lock with waiters and an election last through 100 moves',
     async (groups) => {
       await groups.join(2, 3);
+      // These clients do not retry, and a write to keys that move for longer than 2 s fails.
+      await groups.settled();
       const [clients, clerk] = [
         groups.numbers.map((group) => etcdAt(groups)(group, {}, 600_000)),
         groups.clerk(),
