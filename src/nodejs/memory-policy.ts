@@ -11,6 +11,7 @@
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString, type HeapSpaceInfo } from 'node:v8';
 import { keepFreedMemory, returnFreedMemory } from './allocator.js';
 import { beginCollection } from './collector.js';
+import { LoadClassifier, loadSampler } from './load.js';
 import { memoryLimitBytes, usableHeapBytes } from './memory.js';
 import { freeMemoryAbove } from './memory-pressure.js';
 import { hasNodeFlag } from './process-defaults.js';
@@ -19,12 +20,6 @@ import { freeYoungBuffers } from './young-buffers.js';
 const mebibyte = 2 ** 20;
 
 const defaultCheckIntervalMs = 250;
-/** The share of a check interval that a saturated event loop works. */
-const saturatedUtilization = 0.5;
-/** A process that uses less of one CPU only seems saturated, because it waits for other processes. */
-const leastCpuShare = 0.3;
-/** A process relaxes after this many saturated checks in a row. A commit or a collection is shorter, and a burst of requests is longer. */
-const relaxingChecks = 4;
 /** A collection without requests in progress makes V8 discard their optimized code, so a short pause in the load must not cause one. */
 const relaxedChecks = 200;
 /** A start is followed by elections and by the replay of the log. */
@@ -60,12 +55,11 @@ function usedBytes(): number {
 class MemoryPolicy {
   readonly #managesOld = !hasNodeFlag(/--heap.growing.percent/);
   readonly #managesYoung = !hasNodeFlag(/--(m(ax|in).)?semi.space|--optimize.for.size/);
-  #utilization = performance.eventLoopUtilization();
-  #cpuUsage = process.cpuUsage();
+  readonly #sampleLoad = loadSampler();
+  readonly #load = new LoadClassifier();
   #checksUntilTight = startingChecks;
   /** Since the last collection. */
   #hasBeenRelaxed = true;
-  #saturatedChecks = 0;
   #youngGrowthFactor = 2;
   /** What was in use after the last collection. */
   #liveBytes = 0;
@@ -80,24 +74,13 @@ class MemoryPolicy {
   }
 
   check(): void {
-    const isSaturated = this.#wasSaturated();
-    this.#saturatedChecks = isSaturated ? this.#saturatedChecks + 1 : 0;
-    this.#checksUntilTight =
-      this.#saturatedChecks >= relaxingChecks ? relaxedChecks : this.#checksUntilTight - 1;
+    const load = this.#load.add(this.#sampleLoad());
+    this.#checksUntilTight = load === 'heavy' ? relaxedChecks : this.#checksUntilTight - 1;
     const isRelaxed = this.#checksUntilTight > 0;
     this.#limitYoungGeneration(this.#checksUntilTight > startingChecks);
     if (this.isCollecting) this.#awaitCollection();
     else if (isRelaxed) this.#hasBeenRelaxed = true;
-    else if (!isSaturated) this.#collectIfDue();
-  }
-
-  /** Measures the time since the last call. */
-  #wasSaturated(): boolean {
-    const { active, idle, utilization } = performance.eventLoopUtilization(this.#utilization);
-    const { user, system } = process.cpuUsage(this.#cpuUsage);
-    this.#utilization = performance.eventLoopUtilization();
-    this.#cpuUsage = process.cpuUsage();
-    return utilization > saturatedUtilization && (user + system) / 1000 > leastCpuShare * (active + idle);
+    else if (load === 'light') this.#collectIfDue();
   }
 
   #limitYoungGeneration(mayGrow: boolean): void {

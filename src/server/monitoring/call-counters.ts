@@ -2,6 +2,7 @@ import { status } from '@grpc/grpc-js';
 import type { CallObserver } from '../../grpc-server/call.js';
 import type { OperationObserver } from '../../api/kv/pipeline.js';
 import type { Method } from '../../api/method.js';
+import { countRequest } from '../../nodejs/load.js';
 import { toCallError } from '../../rpc/call-error.js';
 import { durationBoundsMs, Histogram } from '../../runtime/histogram.js';
 
@@ -22,6 +23,7 @@ export class MethodCounters implements CallObserver {
 
   onStart(): number {
     this.started += 1;
+    countRequest();
     return performance.now();
   }
 
