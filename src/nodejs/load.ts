@@ -1,4 +1,4 @@
-/** Decides whether this process is short of CPU time. A commit or a collection also saturates the event loop, but briefly, and with few requests. */
+/** Decides whether this process is short of CPU time. A commit or a collection also saturates the event loop, but only briefly. */
 
 export interface LoadSample {
   /** The share of the time that the event loop has worked. */
@@ -46,13 +46,18 @@ export function loadSampler(): () => LoadSample {
 export class LoadClassifier {
   #saturatedSamples = 0;
 
-  /** `busy` is a saturation that may end soon. */
-  add({ utilization, cpuShare, requestsPerSecond }: LoadSample): 'light' | 'busy' | 'heavy' {
+  /**
+   * `busy` is a saturation that may end soon.
+   * @param isCollecting keeps the collection that ends a relaxed period from beginning the next one
+   */
+  add(
+    { utilization, cpuShare, requestsPerSecond }: LoadSample,
+    isCollecting = false,
+  ): 'light' | 'busy' | 'heavy' {
     const isSaturated = utilization > saturatedUtilization && cpuShare > leastCpuShare;
     this.#saturatedSamples = isSaturated ? this.#saturatedSamples + 1 : 0;
     if (!isSaturated) return 'light';
-    return requestsPerSecond >= burstRequestsPerSecond || this.#saturatedSamples >= sustainedSamples
-      ? 'heavy'
-      : 'busy';
+    const isBurst = requestsPerSecond >= burstRequestsPerSecond && !isCollecting;
+    return isBurst || this.#saturatedSamples >= sustainedSamples ? 'heavy' : 'busy';
   }
 }

@@ -74,7 +74,7 @@ class MemoryPolicy {
   }
 
   check(): void {
-    const load = this.#load.add(this.#sampleLoad());
+    const load = this.#load.add(this.#sampleLoad(), this.isCollecting);
     this.#checksUntilTight = load === 'heavy' ? relaxedChecks : this.#checksUntilTight - 1;
     const isRelaxed = this.#checksUntilTight > 0;
     this.#limitYoungGeneration(this.#checksUntilTight > startingChecks);

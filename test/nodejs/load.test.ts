@@ -16,6 +16,10 @@ describe('the load of a process', () => {
     expect(classify(idle, burst, idle)).to.equal('light heavy light');
   });
 
+  it('is not heavy because of one sample during a collection', () => {
+    expect(new LoadClassifier().add(burst, true)).to.equal('busy');
+  });
+
   it('is heavy with few requests only after four saturated samples in a row', () => {
     expect(classify(commit, commit, commit, idle, commit, commit, commit, commit)).to.equal(
       'busy busy busy light busy busy busy heavy',
