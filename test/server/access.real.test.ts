@@ -145,7 +145,8 @@ describe('a replica with an access file', () => {
   before(async () => {
     directory = await mkdtemp(join(tmpdir(), 'synod-access-'));
     await writeRules();
-    cluster = await startLocalCluster(3, { access: join(directory, 'access.json') });
+    // The raw clients do not retry, so a stall of the shared event loop must not cause an election.
+    cluster = await startLocalCluster(3, { access: join(directory, 'access.json'), electionTimeoutMs: 2000 });
     endpoint = cluster.endpoints[0]!;
   });
   after(async () => {
@@ -290,7 +291,8 @@ describe('a replica with an access file', () => {
       });
     await untilAnsweredWith('get');
     await writeRules('shop');
-    expect(errorOf(await untilAnsweredWith('error'))).to.include({ code: status.UNAUTHENTICATED });
+    const error = errorOf(await untilAnsweredWith('error'));
+    expect(error, JSON.stringify(error)).to.include({ code: status.UNAUTHENTICATED });
     await writeRules();
     await untilAnsweredWith('get');
     client.close();

@@ -108,7 +108,7 @@ for (const engine of ['omnipaxos', 'paxos'] as const) {
       const other = members.find(({ ID }) => ID !== leader)!;
       const unknown = 'NOT_FOUND etcdserver: member not found';
       const invalidUrls = 'INVALID_ARGUMENT etcdserver: given member URLs are invalid';
-      for (const [call, expected] of [
+      const cases = [
         [client.memberRemove({ ID: 1n }), unknown],
         [client.memberPromote({ ID: 1n }), unknown],
         [
@@ -131,8 +131,10 @@ for (const engine of ['omnipaxos', 'paxos'] as const) {
           client.authenticate({ name: 'a', password: 'b' }),
           'FAILED_PRECONDITION etcdserver: authentication is not enabled',
         ],
-      ] as const) {
-        const answer = await failure(call);
+      ] as const;
+      const answers = await Promise.all(cases.map(([call]) => failure(call)));
+      for (const [index, [, expected]] of cases.entries()) {
+        const answer = answers[index];
         if (typeof expected === 'string') expect(answer).to.equal(expected);
         else expect(answer).to.match(expected);
       }
