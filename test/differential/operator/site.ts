@@ -16,7 +16,8 @@ const etcdFlags = [
 ];
 
 /** The refusals after which tools try again. */
-const notYet = /in sync with leader|has not caught up|^UNAVAILABLE not executed/;
+const notYet =
+  /in sync with leader|has not caught up|^UNAVAILABLE (not executed|there is no connection available)/;
 const remedyForChange = /only promote a learner|replace replicas? .* (instead|first)|add another one first/;
 const remedyForStart = /member add|member replace|to rejoin|--initial-cluster-state existing/;
 
