@@ -1,4 +1,4 @@
-import { connect, type Socket } from 'node:net';
+import { BlockList, connect, isIPv6, type Socket } from 'node:net';
 import { pipeline } from 'node:stream';
 import { descriptorLimit } from '../nodejs/descriptors.js';
 import type { RelayMode } from '../replica/relay-mode.js';
@@ -27,6 +27,27 @@ const modeTexts: Readonly<Record<RelayMode, string>> = {
   relaying: 'the relay passes its connections on to etcd',
   serving: 'the relay passes its connections on to this replica',
 };
+
+const familyOf = (address: string): 'ipv4' | 'ipv6' => (isIPv6(address) ? 'ipv6' : 'ipv4');
+
+/**
+ * Ends `outgoing` before it connects to the address at which `client` has arrived, because each such connection would cause another one.
+ * The flags do not show this mistake if the target is a name, or if the relay listens on all addresses.
+ */
+function refuseLoop(outgoing: Socket, host: string, { localAddress }: Socket): void {
+  if (localAddress === undefined) return;
+  // The list matches all spellings of an address.
+  const own = new BlockList();
+  own.addAddress(localAddress, familyOf(localAddress));
+  const check = (address: string): void => {
+    if (own.check(address, familyOf(address)))
+      outgoing.destroy(new Error('--relay-to leads back to the relay'));
+  };
+  check(host);
+  outgoing.on('lookup', (error: Error | null, address: string) => {
+    if (error === null) check(address);
+  });
+}
 
 /**
  * An address for clients that leads to etcd or to this replica, whichever accepts writes. In between, connections wait, because a refusal
@@ -104,6 +125,9 @@ export class Relay {
     };
     pipeline(socket, etcd, onEnd);
     pipeline(etcd, socket, onEnd);
+    // This comes last, because newer versions of Node.js throw if a pipeline leads to a destroyed socket.
+    const { target } = this;
+    if (target.kind === 'tcp' && target.port === socket.localPort) refuseLoop(etcd, target.host, socket);
   }
 
   #connect(): Socket {
