@@ -13,6 +13,7 @@ const document = z.object({ sinceSlot: z.number().int().nonnegative() });
  */
 export class QuarantineMarker {
   #sinceSlot: Slot | undefined;
+  #lastChange = Promise.resolve();
 
   private constructor(
     private readonly disk: Disk,
@@ -41,16 +42,25 @@ export class QuarantineMarker {
     return this.#sinceSlot;
   }
 
-  async set(sinceSlot: Slot): Promise<void> {
-    this.#sinceSlot = sinceSlot;
-    await writeChecksummedFile(this.disk, markerFile, { sinceSlot });
+  set(sinceSlot: Slot): Promise<void> {
+    return this.#inTurn(() => {
+      this.#sinceSlot = sinceSlot;
+      return writeChecksummedFile(this.disk, markerFile, { sinceSlot });
+    });
   }
 
   /** Called when a state fetched from a peer is durable. */
-  async clear(): Promise<void> {
-    if (this.#sinceSlot === undefined) return;
-    await this.disk.remove(markerFile);
-    await this.disk.syncDirectory();
-    this.#sinceSlot = undefined;
+  clear(): Promise<void> {
+    return this.#inTurn(async () => {
+      if (this.#sinceSlot === undefined) return;
+      await this.disk.remove(markerFile);
+      await this.disk.syncDirectory();
+      this.#sinceSlot = undefined;
+    });
+  }
+
+  /** A mismatch can be found while a snapshot is installed. Any failure stops the replica, so later changes fail with it. */
+  #inTurn(change: () => Promise<void>): Promise<void> {
+    return (this.#lastChange = this.#lastChange.then(change));
   }
 }

@@ -47,6 +47,17 @@ describe('a data directory', () => {
     expect((await QuarantineMarker.read(disk.crash('nothing'))).sinceSlot).to.equal(2048);
   });
 
+  it('sets and clears its marker in the order of the calls, also if they overlap', async () => {
+    const disk = emptyDisk();
+    const mark = await QuarantineMarker.read(disk);
+    const slots = async () => [mark.sinceSlot, (await QuarantineMarker.read(disk)).sinceSlot];
+    await Promise.all([mark.set(1024), mark.clear()]);
+    expect(await slots()).to.deep.equal([undefined, undefined]);
+    await mark.set(2048);
+    await Promise.all([mark.clear(), mark.clear(), mark.set(4096)]);
+    expect(await slots()).to.deep.equal([4096, 4096]);
+  });
+
   it('initialized from a snapshot has its state, and a log that starts after it', async () => {
     const disk = emptyDisk();
     const directory = await openOn(disk, { initialSnapshot: stateThrough(5).snapshot() });
