@@ -57,8 +57,9 @@ export async function startWorld() {
     wordsOf('serve --id 1 --peers 1=$PEER --data-dir $IN/large --state-memory-bytes 1MiB'),
   );
   await synod('import $IN/keys.jsonl @', { LIVE: variables['LISTEN']! });
+  // A stop abandons a state file that still has its temporary name.
   await large.until('it has a state file', () =>
-    readdirSync(join(directory.path, 'large')).join().includes('state-'),
+    readdirSync(join(directory.path, 'large')).some((name) => /^state-\d+$/.test(name)),
   );
   await large.stop('SIGTERM');
   // A socket cannot be copied.
