@@ -18,6 +18,9 @@ export class MigrationError extends Error {
   }
 }
 
+/** Another move has left the clusters in a state that the message describes, so what this run knows adds nothing. */
+export class OtherMove extends MigrationError {}
+
 /** The copy is not what its source has. */
 export class Mismatch extends MigrationError {}
 

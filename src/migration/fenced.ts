@@ -5,6 +5,8 @@
  */
 
 import type { ApplyResponse } from '../../gen/synod/admin/v1/admin.js';
+import { formatAddress, type Address } from '../rpc/address.js';
+import { isRelay } from '../rpc/relay-probe.js';
 import { initialAuth, type Auth } from '../state/auth/auth.js';
 import { ChangeoverPhase, hasChangedOver, isFencing, type Changeover } from '../state/changeover.js';
 import { clearAlarm, foreignAlarm, hasAlarm, raiseAlarm, rejectsWrites } from './alarm.js';
@@ -12,7 +14,7 @@ import { Copy, importStateOf, isRestricted, sendStep, type MigrationOptions } fr
 import { MigrationError, Mismatch, withOwnSignal, type Endpoints } from './endpoints.js';
 import { checkConfirmation, confirmStopped, watchUntilConfirmed } from './hold.js';
 import { keepLeasesAlive } from './leases.js';
-import { isFrozen, otherSource, targetObstacle, type Migrated } from './migration.js';
+import { checkNotFrozen, otherSource, ownSource, targetObstacle, type Migrated } from './migration.js';
 import { clusterIdOf, leaseIdsOf, overdueLeases, respondingClusters, revisionOf } from './reads.js';
 import { currentAuth, hasAuth, hasAuthChanged } from './source.js';
 
@@ -32,6 +34,7 @@ export type Standing =
   | 'confirmed';
 
 export interface FenceOptions extends MigrationOptions {
+  readonly etcdAddresses: readonly Address[];
   /** The member id that this attempt invents for its alarm. */
   readonly alarmId: string;
   /** Whether the calls to Synod identify a user. */
@@ -55,6 +58,18 @@ export const needsCredentials =
 
 export const locksClientsOut =
   "Synod's access file would lock out etcd's clients, which need no user now; restart Synod without --access";
+
+/** Describes an address of etcd that is a relay, which would hold the calls of the command during the pause; undefined if there is none. */
+export async function relayedSource(
+  { etcd, etcdAddresses }: FenceOptions,
+  { relays }: ApplyResponse,
+): Promise<string | undefined> {
+  if (relays.length === 0) return undefined;
+  const found = await Promise.all(etcdAddresses.map((one) => isRelay(one, etcd.timeoutMs, etcd.signal)));
+  etcd.signal.throwIfAborted();
+  const address = etcdAddresses.find((_, index) => found[index]);
+  return address && `${formatAddress(address)} is a relay of Synod; give etcd's own addresses in --from`;
+}
 
 export class FencedMigration {
   standing: Standing = 'unchanged';
@@ -89,7 +104,7 @@ export class FencedMigration {
   async abort(): Promise<string[]> {
     const { etcd, synod } = this.options;
     this.standing = 'undecided';
-    if (!(await importStateOf(synod)).canFence) {
+    if (!(await unfrozenStateOf(synod)).canFence) {
       this.standing = 'unchanged';
       throw new MigrationError(cannotFence);
     }
@@ -134,7 +149,10 @@ export class FencedMigration {
     if (obstacle !== undefined) throw new MigrationError(obstacle);
     await this.#checkNoForeignAlarm();
     const sourceClusterId = await clusterIdOf(etcd);
-    const other = otherSource(state, sourceClusterId);
+    const other =
+      (await ownSource(synod, sourceClusterId)) ??
+      otherSource(state, sourceClusterId) ??
+      (await relayedSource(this.options, state));
     if (other !== undefined) throw new MigrationError(other);
     if (!hasCredentials && (await hasAuth(etcd))) throw new MigrationError(needsCredentials);
     const claim = { sourceClusterId, isMove: true, isRestricted: await isRestricted(this.options) };
@@ -300,7 +318,7 @@ export class FencedMigration {
 
 async function unfrozenStateOf(synod: Endpoints): Promise<ApplyResponse> {
   const state = await importStateOf(synod);
-  if (state.freeze !== undefined) throw new MigrationError(isFrozen);
+  checkNotFrozen(state);
   return state;
 }
 

@@ -1,10 +1,11 @@
+import { MaintenanceService } from '../../gen/etcdserverpb/rpc.js';
 import type { ApplyResponse } from '../../gen/synod/admin/v1/admin.js';
 import { fromBinaryString } from '../runtime/bytes.js';
 import type { Auth } from '../state/auth/auth.js';
-import { isFencing } from '../state/changeover.js';
+import { hasChangedOver, isFencing } from '../state/changeover.js';
 import type { ImportedChange } from '../state/mvcc/import.js';
 import { Copy, importStateOf, isRestricted, type Clusters, type MigrationOptions } from './copy.js';
-import { MigrationError } from './endpoints.js';
+import { MigrationError, OtherMove, type Endpoints } from './endpoints.js';
 import { clusterIdOf, leaseIdsOf, leasesOfKeys } from './reads.js';
 import { currentAuth } from './source.js';
 
@@ -20,16 +21,39 @@ export interface Migrated {
 /** etcd must have no write for this long before Synod opens. */
 const quietMs = 1000;
 
-export const isFrozen = '`synod migrate-back` has closed Synod; for another move, start a new cluster';
+/** Describes a return to etcd; undefined if there is none. */
+function wayBack({ freeze }: ApplyResponse): string | undefined {
+  if (freeze === undefined) return undefined;
+  return freeze.successorClusterId === undefined
+    ? '`synod migrate-back` has frozen Synod; finish or abort that command'
+    : '`synod migrate-back` has handed over to etcd; for another move, start a new cluster';
+}
+
+/** @throws OtherMove */
+export function checkNotFrozen(state: ApplyResponse): void {
+  const problem = wayBack(state);
+  if (problem !== undefined) throw new OtherMove(problem);
+}
+
+function otherMove(state: ApplyResponse): string | undefined {
+  if (isFencing(state))
+    return 'an unfinished migration has fenced etcd; run the command with --fence or --abort';
+  const opened = 'a migration with a fence has already moved the data, and Synod serves';
+  return wayBack(state) ?? (hasChangedOver(state) ? opened : undefined);
+}
 
 /** Describes why a new import cannot begin; undefined if it can. */
 export function targetObstacle(state: ApplyResponse): string | undefined {
-  if (state.freeze !== undefined) return isFrozen;
-  if (isFencing(state))
-    return 'an unfinished migration has fenced etcd; run the command with --fence or --abort';
-  return state.canBegin
-    ? undefined
-    : 'Synod is not empty: it has been written to, or has leases or users. Start a new cluster';
+  const isUsed = 'Synod is not empty: it has been written to, or has leases or users. Start a new cluster';
+  return otherMove(state) ?? (state.canBegin ? undefined : isUsed);
+}
+
+/** Describes a source that is Synod itself, which would record the wrong id and close; undefined for any other. */
+export async function ownSource(synod: Endpoints, sourceClusterId: string): Promise<string | undefined> {
+  const { header } = await synod.call(MaintenanceService.status, {});
+  return String(header?.clusterId) === sourceClusterId
+    ? '--from and --endpoints lead to the same cluster'
+    : undefined;
 }
 
 /** Describes why a copy that an earlier run has left must not be replaced; undefined if there is no such copy. */
@@ -61,11 +85,16 @@ export class Migration {
   /** @throws MigrationError */
   async run(): Promise<Migrated> {
     const state = await importStateOf(this.options.synod);
+    const other = otherMove(state);
+    if (other !== undefined) throw new OtherMove(other);
     const obstacle = targetObstacle(state);
     if (obstacle !== undefined) throw new MigrationError(obstacle);
     if (state.relays.length > 0) throw new MigrationError(needsFence);
+    const sourceClusterId = await clusterIdOf(this.options.etcd);
+    const own = await ownSource(this.options.synod, sourceClusterId);
+    if (own !== undefined) throw new MigrationError(own);
     const copy = await Copy.take(this.options, state, {
-      sourceClusterId: await clusterIdOf(this.options.etcd),
+      sourceClusterId,
       isMove: true,
       isRestricted: await isRestricted(this.options),
       hasMismatch: false,

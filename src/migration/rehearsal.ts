@@ -14,8 +14,15 @@ import { foreignAlarm } from './alarm.js';
 import { timeComparison } from './compare.js';
 import { importStateOf } from './copy.js';
 import { MigrationError, type Endpoints } from './endpoints.js';
-import { cannotFence, locksClientsOut, needsCredentials, silentRelay, type FenceOptions } from './fenced.js';
-import { needsFence, otherSource, targetObstacle } from './migration.js';
+import {
+  cannotFence,
+  locksClientsOut,
+  needsCredentials,
+  relayedSource,
+  silentRelay,
+  type FenceOptions,
+} from './fenced.js';
+import { needsFence, otherSource, ownSource, targetObstacle } from './migration.js';
 import { clusterIdOf, grantedSecondsOf, leaseIdsOf } from './reads.js';
 import { withSnapshot } from './source.js';
 
@@ -75,10 +82,11 @@ async function convert(
 
 /** Converts the data in this process, and times the reads of a changeover. Changes neither cluster. */
 export async function rehearse(
-  { etcd, synod, hasCredentials, onProgress }: FenceOptions,
+  options: FenceOptions,
   scratch: StateFileOptions,
   withFence: boolean,
 ): Promise<Rehearsal> {
+  const { etcd, synod, hasCredentials, onProgress } = options;
   const startMs = performance.now();
   const { figures, obstacles, notes, hasAuth, times } = await withSnapshot(
     etcd,
@@ -102,8 +110,12 @@ export async function rehearse(
     if (obstacle !== undefined) obstacles.push(obstacle);
     if (withFence && !state.canFence) obstacles.push(cannotFence);
     if (state.hasAccessFile && !hasAuth) (withFence ? obstacles : notes).push(locksClientsOut);
-    const other = withFence ? otherSource(state, await clusterIdOf(etcd)) : undefined;
-    if (other !== undefined) obstacles.push(other);
+    const sourceClusterId = await clusterIdOf(etcd);
+    const wrongSources = [
+      await ownSource(synod, sourceClusterId),
+      ...(withFence ? [otherSource(state, sourceClusterId), await relayedSource(options, state)] : []),
+    ];
+    obstacles.push(...wrongSources.filter((text) => text !== undefined));
     if (withFence) obstacles.push(...state.silentRelays.map(silentRelay));
     else if (state.relays.length > 0) obstacles.push(needsFence);
     const { dbSizeQuota } = await synod.call(MaintenanceService.status, {});

@@ -9,9 +9,9 @@ import type { CallCode } from '../rpc/call-error.js';
 import { hasChangedOver, isFencing } from '../state/changeover.js';
 import { compareKeys } from './compare.js';
 import { Copy, importStateOf, isRestricted, type MigrationOptions } from './copy.js';
-import { MigrationError, Mismatch, withOwnSignal, type Endpoints } from './endpoints.js';
-import { isFrozen, otherSource, targetObstacle } from './migration.js';
-import { clusterIdOf, clustersAt, respondingClusters } from './reads.js';
+import { MigrationError, Mismatch, OtherMove, withOwnSignal, type Endpoints } from './endpoints.js';
+import { checkNotFrozen, otherSource, ownSource, targetObstacle } from './migration.js';
+import { clusterIdOf, clustersAt } from './reads.js';
 
 export interface TrialOptions extends MigrationOptions {
   readonly proofIntervalMs: number;
@@ -120,7 +120,7 @@ export class Trial {
     for (;;) {
       const state = await importStateOf(synod);
       const { source, lastStep } = state;
-      if (state.freeze !== undefined) throw new Refusal(isFrozen);
+      checkNotFrozen(state);
       if (hasChangedOver(state)) return state;
       if (isFencing(state) || source?.isMove === true)
         this.#note('waiting: a migration has taken the copy over');
@@ -156,9 +156,10 @@ export class Trial {
       revision: found.copiedRevision,
       timeMs: found.source?.contact?.timeMs ?? Date.now(),
     };
-    if ((await respondingClusters(options.synod)).includes(sourceClusterId))
-      throw new Refusal('--from and --endpoints lead to the same cluster');
-    const obstacle = targetObstacle(found) ?? otherSource(found, sourceClusterId);
+    const obstacle =
+      (await ownSource(options.synod, sourceClusterId)) ??
+      targetObstacle(found) ??
+      otherSource(found, sourceClusterId);
     if (obstacle !== undefined) throw new Refusal(obstacle);
     const restricts = await isRestricted(options);
     if (restricts && !found.hasAccessFile && this.#isRestricted === undefined)
@@ -259,7 +260,7 @@ export class Trial {
 }
 
 const isFinal = (error: MigrationError): boolean =>
-  error instanceof Refusal || refusalCodes.includes(error.code);
+  error instanceof Refusal || error instanceof OtherMove || refusalCodes.includes(error.code);
 
 const isDown = async (member: Endpoints): Promise<boolean> => (await clustersAt(member)).length === 0;
 

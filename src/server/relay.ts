@@ -3,6 +3,7 @@ import { pipeline } from 'node:stream';
 import { descriptorLimit } from '../nodejs/descriptors.js';
 import type { RelayMode } from '../replica/relay-mode.js';
 import { formatAddress, type Address } from '../rpc/address.js';
+import { answerProbe } from '../rpc/relay-probe.js';
 import type { Gate } from '../rpc/server.js';
 import { errorMessage } from '../runtime/errors.js';
 import type { Logger } from '../runtime/logger.js';
@@ -28,6 +29,11 @@ const modeTexts: Readonly<Record<RelayMode, string>> = {
   serving: 'the relay passes its connections on to this replica',
 };
 
+/** Where a connection to a wildcard address arrives. */
+const loopbackOfWildcard = new Map([
+  ['0.0.0.0', '127.0.0.1'],
+  ['::', '::1'],
+]);
 const familyOf = (address: string): 'ipv4' | 'ipv6' => (isIPv6(address) ? 'ipv6' : 'ipv4');
 
 /**
@@ -39,7 +45,8 @@ function refuseLoop(outgoing: Socket, host: string, { localAddress }: Socket): v
   // The list matches all spellings of an address.
   const own = new BlockList();
   own.addAddress(localAddress, familyOf(localAddress));
-  const check = (address: string): void => {
+  const check = (found: string): void => {
+    const address = loopbackOfWildcard.get(found) ?? found;
     if (own.check(address, familyOf(address)))
       outgoing.destroy(new Error('--relay-to leads back to the relay'));
   };
@@ -125,6 +132,7 @@ export class Relay {
     };
     pipeline(socket, etcd, onEnd);
     pipeline(etcd, socket, onEnd);
+    answerProbe(socket);
     // This comes last, because newer versions of Node.js throw if a pipeline leads to a destroyed socket.
     const { target } = this;
     if (target.kind === 'tcp' && target.port === socket.localPort) refuseLoop(etcd, target.host, socket);

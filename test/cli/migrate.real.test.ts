@@ -44,6 +44,14 @@ describe('the refusals of synod migrate', () => {
     expect((await call(KVService.range, range('precious'))).count).to.equal(1n);
   });
 
+  it('leave Synod empty and open if --from names it', async () => {
+    for (const flags of [[], ['--fence'], ['--follow'], ['--dry-run'], ['--fence', '--dry-run']])
+      expect(await migrate(...flags, '--from', addressOf(target), '--timeout', '2s'), flags.join()).to.match(
+        /^3 [^]*--from and --endpoints lead to the same cluster/,
+      );
+    expect(await migrate()).to.match(/^0 /);
+  });
+
   it('keep the new steps out of the log before state version 16', async () => {
     const version = { ...latestVersion, hasChangeovers: false };
     const held = mock.getter(KeyValueStateMachine.prototype, 'version', () => version).mock;

@@ -66,6 +66,7 @@ export const describeFence = (version: string, program: readonly string[], resto
     let authority: TestAuthority;
     let clientTls: { ca: string; cert: string; key: string };
     let serverFlags: string[];
+    let relays: string[];
     let moved: RelayClients | undefined;
     let etcd: EtcdMembers;
     let synod: EtcdMembers;
@@ -266,7 +267,7 @@ export const describeFence = (version: string, program: readonly string[], resto
 
     beforeEach(async function () {
       const hasRelays = !this.currentTest!.title.includes('without relays');
-      const relays = (await freePorts(3)).map((port) => `https://127.0.0.1:${port}`);
+      relays = (await freePorts(3)).map((port) => `https://127.0.0.1:${port}`);
       const relayFlags = (index: number) => [
         ...serverFlags,
         `--relay-listen=${relays[index]}`,
@@ -331,6 +332,9 @@ export const describeFence = (version: string, program: readonly string[], resto
       expect(plain.output).to.include('run the command with --fence or --abort');
       await run('--fence', 'SIGKILL', diesAt('after finish'));
       expect((await run('--abort', 3)).output).to.include('Synod is open');
+      expect((await run('--json', 3)).output)
+        .to.include('Synod serves')
+        .and.not.include('etcd is unchanged');
       const { command } = await open();
       await expectOneHolder(async () => {
         for (const point of around('confirm')) await run('--confirm', 'SIGKILL', diesAt(point));
@@ -400,6 +404,17 @@ export const describeFence = (version: string, program: readonly string[], resto
     it('leaves etcd in service after a refusal or a failure, and reports what an operator has caused', async () => {
       const anonymous = await start(['--fence'], []).command.exited;
       expect([anonymous.exit, anonymous.stdout.includes('give --user')]).to.deep.equal([3, true]);
+      // The fence would hold the calls of the command itself, and all clients with them.
+      for (const flags of ['--fence', '--fence --dry-run']) {
+        const { stdout, passed } = await run(
+          `${flags} --from https://${etcd.tlsAddresses[0]},${relays[1]}`,
+          3,
+        );
+        expect([stdout.includes(`${relays[1]!.replace('https://', '')} is a relay`), passed]).to.deep.equal([
+          true,
+          [],
+        ]);
+      }
       await alarm(AlarmAction.ACTIVATE, 5n);
       for (const flags of [['--fence'], ['--fence', '--dry-run']])
         expect((await start(flags).command.exited).stdout).to.include('alarm CORRUPT for member 5');
@@ -542,6 +557,7 @@ export const describeFence = (version: string, program: readonly string[], resto
         expect((await run(back, 3)).stdout).to.include('already exists');
         rmSync(file);
         const waiting = await freeze();
+        expect((await run('--abort', 3)).stdout).to.match(/has frozen Synod; [^;]*"/);
         startFenced();
         await waiting.command.printed('stderr', /was not restored from this snapshot/);
         expect(await writable()).to.equal('neither');
@@ -554,8 +570,8 @@ export const describeFence = (version: string, program: readonly string[], resto
         for (const point of ['after handOver', ...around('clear')]) await run(back, 'SIGKILL', diesAt(point));
         await run(back, 0);
         expect((await run('back --abort', 3)).stdout).to.include('too late');
-        for (const flag of ['--follow', '--fence'])
-          expect((await run(flag, 3)).stdout).to.include('start a new cluster');
+        for (const flag of ['--follow', '--fence', '--abort', '--confirm', '--json'])
+          expect((await run(flag, 3)).stdout, flag).to.match(/handed over to etcd.*start a new cluster"/);
         expect(await writable()).to.equal('etcd');
         await expectNoLoss(atEtcd);
       });

@@ -43,6 +43,8 @@ describe('a relay', () => {
     ['0.0.0.0', '127.0.0.2', '127.0.0.1', 2],
     ['::', '127.0.0.2', '127.0.0.2', 1],
     ['127.0.0.1', 'localhost', '127.0.0.1', 1],
+    // This name resolves to 0.0.0.0.
+    ['127.0.0.1', '0', '127.0.0.1', 1],
   ] as const)
     it(`at ${listenHost} ends a connection that ${targetHost} leads back to it`, async () => {
       const seen = await start(listenHost, targetHost);

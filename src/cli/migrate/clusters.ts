@@ -4,12 +4,7 @@ import { Endpoints, withOwnSignal } from '../../migration/endpoints.js';
 import { realRandom } from '../../nodejs/random.js';
 import { parseAddress } from '../../rpc/address.js';
 import { openQuietChannel } from '../../rpc/channel.js';
-import {
-  clientFiles,
-  openClientChannel,
-  type ClientCredentials,
-  type ClientTls,
-} from '../../rpc/client-channel.js';
+import { clientFiles, openClientChannel, type ClientCredentials } from '../../rpc/client-channel.js';
 import { passwordLogin } from '../../rpc/login.js';
 import { importKey } from '../../rpc/metadata.js';
 import { errorMessage } from '../../runtime/errors.js';
@@ -35,34 +30,30 @@ export interface EtcdFlags {
   readonly passwordFile?: string | undefined;
 }
 
-function urlOf(text: string, tls: ClientTls | undefined, flag: string): Url {
+function urlOf(text: string, hasCa: boolean, flag: string): Url {
   try {
-    const url = parseUrl(text.includes('://') ? text : `${tls ? 'https' : 'http'}://${text}`);
-    if (url.hasTls && tls === undefined) throw new RangeError(`https requires ${flag}-ca`);
+    const url = parseUrl(text.includes('://') ? text : `${hasCa ? 'https' : 'http'}://${text}`);
+    if (url.hasTls && !hasCa) throw new RangeError(`https requires ${flag}-ca`);
     return url;
   } catch (error) {
     throw wrongUsage(`${flag} ${text}: ${errorMessage(error)}`);
   }
 }
 
+/** @throws CommandFailure */
+export const urlsOf = ({ side, urls, ca }: EtcdFlags): Url[] =>
+  urls.split(',').map((text) => urlOf(text.trim(), Boolean(ca), `--${side}`));
+
 /** Like etcdctl, these channels send a password without TLS if the URL has none. @throws CommandFailure */
-export async function channelsToEtcd({
-  side,
-  urls,
-  ca,
-  cert,
-  key,
-  user,
-  passwordFile,
-}: EtcdFlags): Promise<Client[]> {
+export async function channelsToEtcd(flags: EtcdFlags): Promise<Client[]> {
+  const { side, ca, cert, key, user, passwordFile } = flags;
   const flag = `--${side}`;
   if (ca === undefined && (cert ?? key) !== undefined)
     throw wrongUsage(`${flag}-cert and ${flag}-key require ${flag}-ca`);
   const tls = await tlsFiles({ ...(ca && { ca }), ...(cert && { cert }), ...(key && { key }) });
   const variable = `SYNOD_${side.toUpperCase()}_PASSWORD`;
   const password = user === undefined ? '' : passwordFrom(passwordFile, `${flag}-password-file`, variable);
-  return urls.split(',').map((text) => {
-    const { address, hasTls } = urlOf(text.trim(), tls, flag);
+  return urlsOf(flags).map(({ address, hasTls }) => {
     const login = user === undefined ? [] : [passwordLogin(() => channel, user, password)];
     const files = hasTls && tls ? clientFiles(tls) : undefined;
     const channel: Client = openQuietChannel(

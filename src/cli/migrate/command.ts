@@ -6,12 +6,13 @@ import { FencedMigration, type FenceOptions, type Standing } from '../../migrati
 import { Migration } from '../../migration/migration.js';
 import { rehearse } from '../../migration/rehearsal.js';
 import { Trial } from '../../migration/trial.js';
+import { parseAddress } from '../../rpc/address.js';
 import { withScratchState } from '../../server/scratch-state.js';
 import { exitCodes, wrongUsage, type ExitCode } from '../errors.js';
 import { formatSize } from '../format.js';
 import { printFields } from '../snapshot/commands.js';
 import type { Terminal } from '../terminal.js';
-import { withClusters, type EtcdFlags, type SynodFlags } from './clusters.js';
+import { urlsOf, withClusters, type EtcdFlags, type SynodFlags } from './clusters.js';
 import { failureOf, printRehearsal } from './output.js';
 
 interface MigrateFlags extends SynodFlags {
@@ -170,6 +171,7 @@ export function migrateCommand(flags: MigrateFlags, terminal: Terminal): Promise
   return withClusters(flags, etcdFlagsOf(flags), terminal, ({ credentials, ...clusters }) => {
     const options: FenceOptions = {
       ...clusters,
+      etcdAddresses: urlsOf(etcdFlagsOf(flags)).map(({ address }) => parseAddress(address)),
       hasCredentials: (credentials.user ?? credentials.token ?? credentials.tls?.cert) !== undefined,
       isEtcdStricter: flags.fromCert !== undefined && credentials.tls?.cert === undefined,
       isChangeoverDue,

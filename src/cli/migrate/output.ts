@@ -1,4 +1,4 @@
-import { MigrationError } from '../../migration/endpoints.js';
+import { MigrationError, OtherMove } from '../../migration/endpoints.js';
 import type { Rehearsal } from '../../migration/rehearsal.js';
 import { describeSystemError } from '../../runtime/errors.js';
 import { CommandFailure, exitCodes, type ExitCode } from '../errors.js';
@@ -13,7 +13,7 @@ export function failureOf(error: unknown, standing: string, { interrupted }: Ter
     error instanceof MigrationError && (error.code === 'UNAVAILABLE' || error.code === 'DEADLINE_EXCEEDED');
   return new CommandFailure({
     kind: isUnreachable ? 'unreachable' : 'refused',
-    message: `${cause}; ${standing}`,
+    message: error instanceof OtherMove ? cause : `${cause}; ${standing}`,
   });
 }
 
