@@ -18,8 +18,11 @@ export class MigrationError extends Error {
   }
 }
 
+/** No further attempt would succeed. */
+export class Refusal extends MigrationError {}
+
 /** Another move has left the clusters in a state that the message describes, so what this run knows adds nothing. */
-export class OtherMove extends MigrationError {}
+export class OtherMove extends Refusal {}
 
 /** The copy is not what its source has. */
 export class Mismatch extends MigrationError {}

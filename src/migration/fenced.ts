@@ -14,7 +14,7 @@ import { Copy, importStateOf, isRestricted, sendStep, type MigrationOptions } fr
 import { MigrationError, Mismatch, withOwnSignal, type Endpoints } from './endpoints.js';
 import { checkConfirmation, confirmStopped, watchUntilConfirmed } from './hold.js';
 import { keepLeasesAlive } from './leases.js';
-import { checkNotFrozen, otherSource, ownSource, targetObstacle, type Migrated } from './migration.js';
+import { checkNotFrozen, checkTwoClusters, otherSource, targetObstacle, type Migrated } from './migration.js';
 import { clusterIdOf, leaseIdsOf, overdueLeases, respondingClusters, revisionOf } from './reads.js';
 import { currentAuth, hasAuth, hasAuthChanged } from './source.js';
 
@@ -147,12 +147,10 @@ export class FencedMigration {
     if (!wasFenced) checkNewAttempt();
     const obstacle = targetObstacle(state);
     if (obstacle !== undefined) throw new MigrationError(obstacle);
+    await checkTwoClusters(this.options);
     await this.#checkNoForeignAlarm();
     const sourceClusterId = await clusterIdOf(etcd);
-    const other =
-      (await ownSource(synod, sourceClusterId)) ??
-      otherSource(state, sourceClusterId) ??
-      (await relayedSource(this.options, state));
+    const other = otherSource(state, sourceClusterId) ?? (await relayedSource(this.options, state));
     if (other !== undefined) throw new MigrationError(other);
     if (!hasCredentials && (await hasAuth(etcd))) throw new MigrationError(needsCredentials);
     const claim = { sourceClusterId, isMove: true, isRestricted: await isRestricted(this.options) };

@@ -1,12 +1,11 @@
-import { MaintenanceService } from '../../gen/etcdserverpb/rpc.js';
 import type { ApplyResponse } from '../../gen/synod/admin/v1/admin.js';
 import { fromBinaryString } from '../runtime/bytes.js';
 import type { Auth } from '../state/auth/auth.js';
 import { hasChangedOver, isFencing } from '../state/changeover.js';
 import type { ImportedChange } from '../state/mvcc/import.js';
 import { Copy, importStateOf, isRestricted, type Clusters, type MigrationOptions } from './copy.js';
-import { MigrationError, OtherMove, type Endpoints } from './endpoints.js';
-import { clusterIdOf, leaseIdsOf, leasesOfKeys } from './reads.js';
+import { MigrationError, OtherMove, Refusal } from './endpoints.js';
+import { clusterIdOf, clustersAt, leaseIdsOf, leasesOfKeys } from './reads.js';
 import { currentAuth } from './source.js';
 
 export interface Migrated {
@@ -48,12 +47,11 @@ export function targetObstacle(state: ApplyResponse): string | undefined {
   return otherMove(state) ?? (state.canBegin ? undefined : isUsed);
 }
 
-/** Describes a source that is Synod itself, which would record the wrong id and close; undefined for any other. */
-export async function ownSource(synod: Endpoints, sourceClusterId: string): Promise<string | undefined> {
-  const { header } = await synod.call(MaintenanceService.status, {});
-  return String(header?.clusterId) === sourceClusterId
-    ? '--from and --endpoints lead to the same cluster'
-    : undefined;
+/** With itself as the source, Synod would close, and record an id that no etcd has. @throws Refusal */
+export async function checkTwoClusters({ etcd, synod }: Clusters): Promise<void> {
+  const [sources, targets] = await Promise.all([clustersAt(etcd), clustersAt(synod)]);
+  if (sources.some((id) => targets.includes(id)))
+    throw new Refusal('--from and --endpoints lead to the same cluster');
 }
 
 /** Describes why a copy that an earlier run has left must not be replaced; undefined if there is no such copy. */
@@ -90,11 +88,9 @@ export class Migration {
     const obstacle = targetObstacle(state);
     if (obstacle !== undefined) throw new MigrationError(obstacle);
     if (state.relays.length > 0) throw new MigrationError(needsFence);
-    const sourceClusterId = await clusterIdOf(this.options.etcd);
-    const own = await ownSource(this.options.synod, sourceClusterId);
-    if (own !== undefined) throw new MigrationError(own);
+    await checkTwoClusters(this.options);
     const copy = await Copy.take(this.options, state, {
-      sourceClusterId,
+      sourceClusterId: await clusterIdOf(this.options.etcd),
       isMove: true,
       isRestricted: await isRestricted(this.options),
       hasMismatch: false,

@@ -22,7 +22,7 @@ import {
   silentRelay,
   type FenceOptions,
 } from './fenced.js';
-import { needsFence, otherSource, ownSource, targetObstacle } from './migration.js';
+import { checkTwoClusters, needsFence, otherSource, targetObstacle } from './migration.js';
 import { clusterIdOf, grantedSecondsOf, leaseIdsOf } from './reads.js';
 import { withSnapshot } from './source.js';
 
@@ -87,6 +87,7 @@ export async function rehearse(
   withFence: boolean,
 ): Promise<Rehearsal> {
   const { etcd, synod, hasCredentials, onProgress } = options;
+  await checkTwoClusters(options);
   const startMs = performance.now();
   const { figures, obstacles, notes, hasAuth, times } = await withSnapshot(
     etcd,
@@ -102,20 +103,18 @@ export async function rehearse(
     },
   );
   if (withFence && hasAuth && !hasCredentials) obstacles.push(needsCredentials);
-  const alarm = withFence ? await foreignAlarm(etcd) : undefined;
-  if (alarm !== undefined) obstacles.push(alarm);
+  let ownAlarmId: string | undefined;
   try {
     const state = await importStateOf(synod);
+    ownAlarmId = state.changeover?.alarmId;
     const obstacle = targetObstacle(state);
     if (obstacle !== undefined) obstacles.push(obstacle);
     if (withFence && !state.canFence) obstacles.push(cannotFence);
     if (state.hasAccessFile && !hasAuth) (withFence ? obstacles : notes).push(locksClientsOut);
-    const sourceClusterId = await clusterIdOf(etcd);
-    const wrongSources = [
-      await ownSource(synod, sourceClusterId),
-      ...(withFence ? [otherSource(state, sourceClusterId), await relayedSource(options, state)] : []),
-    ];
-    obstacles.push(...wrongSources.filter((text) => text !== undefined));
+    const wrongSource = withFence
+      ? (otherSource(state, await clusterIdOf(etcd)) ?? (await relayedSource(options, state)))
+      : undefined;
+    if (wrongSource !== undefined) obstacles.push(wrongSource);
     if (withFence) obstacles.push(...state.silentRelays.map(silentRelay));
     else if (state.relays.length > 0) obstacles.push(needsFence);
     const { dbSizeQuota } = await synod.call(MaintenanceService.status, {});
@@ -125,5 +124,7 @@ export async function rehearse(
     if (!(error instanceof MigrationError)) throw error;
     notes.push(`the target was not checked (${error.message})`);
   }
+  const alarm = withFence ? await foreignAlarm(etcd, ownAlarmId) : undefined;
+  if (alarm !== undefined) obstacles.push(alarm);
   return { figures: { ...figures, ...times }, obstacles, notes };
 }

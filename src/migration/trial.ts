@@ -9,17 +9,14 @@ import type { CallCode } from '../rpc/call-error.js';
 import { hasChangedOver, isFencing } from '../state/changeover.js';
 import { compareKeys } from './compare.js';
 import { Copy, importStateOf, isRestricted, type MigrationOptions } from './copy.js';
-import { MigrationError, Mismatch, OtherMove, withOwnSignal, type Endpoints } from './endpoints.js';
-import { checkNotFrozen, otherSource, ownSource, targetObstacle } from './migration.js';
+import { MigrationError, Mismatch, Refusal, withOwnSignal, type Endpoints } from './endpoints.js';
+import { checkNotFrozen, checkTwoClusters, otherSource, targetObstacle } from './migration.js';
 import { clusterIdOf, clustersAt } from './reads.js';
 
 export interface TrialOptions extends MigrationOptions {
   readonly proofIntervalMs: number;
   readonly onNote: (text: string) => void;
 }
-
-/** No further attempt would succeed. */
-class Refusal extends MigrationError {}
 
 const refusalCodes: readonly (CallCode | undefined)[] = [
   'UNAUTHENTICATED',
@@ -138,6 +135,7 @@ export class Trial {
 
   async #claim(options: TrialOptions, found: ApplyResponse): Promise<Copy> {
     if (!found.canFence) throw new Refusal('a trial needs state version 16; upgrade all replicas of Synod');
+    if (this.#claimStep === undefined) await checkTwoClusters(options);
     const sourceClusterId = await clusterIdOf(options.etcd).catch(async (error: unknown) => {
       const { source } = found;
       // etcd has enabled its authentication while no command ran.
@@ -156,10 +154,7 @@ export class Trial {
       revision: found.copiedRevision,
       timeMs: found.source?.contact?.timeMs ?? Date.now(),
     };
-    const obstacle =
-      (await ownSource(options.synod, sourceClusterId)) ??
-      targetObstacle(found) ??
-      otherSource(found, sourceClusterId);
+    const obstacle = targetObstacle(found) ?? otherSource(found, sourceClusterId);
     if (obstacle !== undefined) throw new Refusal(obstacle);
     const restricts = await isRestricted(options);
     if (restricts && !found.hasAccessFile && this.#isRestricted === undefined)
@@ -260,7 +255,7 @@ export class Trial {
 }
 
 const isFinal = (error: MigrationError): boolean =>
-  error instanceof Refusal || error instanceof OtherMove || refusalCodes.includes(error.code);
+  error instanceof Refusal || refusalCodes.includes(error.code);
 
 const isDown = async (member: Endpoints): Promise<boolean> => (await clustersAt(member)).length === 0;
 

@@ -46,10 +46,17 @@ describe('the refusals of synod migrate', () => {
 
   it('leave Synod empty and open if --from names it', async () => {
     for (const flags of [[], ['--fence'], ['--follow'], ['--dry-run'], ['--fence', '--dry-run']])
-      expect(await migrate(...flags, '--from', addressOf(target), '--timeout', '2s'), flags.join()).to.match(
+      expect(await migrate(...flags, '--from', addressOf(target)), flags.join()).to.match(
         /^3 [^]*--from and --endpoints lead to the same cluster/,
       );
     expect(await migrate()).to.match(/^0 /);
+  });
+
+  it('name the mistake also if Synod is closed, and is one of several addresses', async () => {
+    expect(await migrate('--fence')).to.include('Synod stays closed');
+    for (const from of [addressOf(target), `${addressOf(source)},${addressOf(target)}`])
+      for (const flags of [['--fence'], ['--dry-run']])
+        expect(await migrate(...flags, '--from', from), from).to.match(/^3 [^]*lead to the same cluster/);
   });
 
   it('keep the new steps out of the log before state version 16', async () => {

@@ -332,6 +332,9 @@ export const describeFence = (version: string, program: readonly string[], resto
       expect(plain.output).to.include('run the command with --fence or --abort');
       await run('--fence', 'SIGKILL', diesAt('after finish'));
       expect((await run('--abort', 3)).output).to.include('Synod is open');
+      expect((await run('--fence --dry-run', 3)).stdout)
+        .to.include('Synod serves')
+        .and.not.include('alarm CORRUPT');
       expect((await run('--json', 3)).output)
         .to.include('Synod serves')
         .and.not.include('etcd is unchanged');
