@@ -1,5 +1,5 @@
 /**
- * A relay passes TLS through, so no gRPC call can tell it from etcd. It therefore responds to one plain request, which it also passes on.
+ * A relay passes TLS through, so no gRPC call can distinguish it from etcd. It therefore responds to one plain request, which it also passes on.
  * etcd rejects that request, and closes the connection.
  */
 
