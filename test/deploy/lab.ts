@@ -7,7 +7,7 @@ import { quoted, Sandbox } from '../linux/docs/sandbox.js';
 export const allMachines = [1, 2, 3];
 
 const showLogs = `
-  tail -n 20 /var/log/{machine-*,kubelet}.log /var/{,lib/cp?/}log/pods/*/*/*.log | cut -c -400
+  tail -n 20 /var/log/machine-*.log /var/{,lib/cp?/}log/{kubelet.log,pods/*/*/*.log} | cut -c -400
   for machine in /var/lib/db?; do journalctl --root $machine/root --lines 30; done`;
 
 /** The shell of an operator in the lab, with the functions of lab/shell.sh. All that it starts ends with the lab. */
