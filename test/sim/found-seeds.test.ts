@@ -36,6 +36,7 @@ const foundWithGroups = [
   ['paxos', 360, 'the same', 3],
   ['paxos', 33_780_828, 'a join whose client had given up ended a later drain', 3],
   ['omnipaxos', 19_561_048, 'a relay that did not know the group of a session ended a write in doubt', 3],
+  ['omnipaxos', 878_243_588, 'a replica without its first map took group 1 for a removed group', 3],
 ] as const;
 
 describe('seeds that failed once', () => {

@@ -109,6 +109,8 @@ export class Router {
   async relay(group: string, outgoing: Outgoing, call: Call): Promise<Buffer | LongResponse> {
     const { local } = this;
     if (local.exclusion !== undefined) throw new GroupUnavailable(local.exclusion);
+    // A replica that is joining knows no group, not even group 1, so it cannot say that one is gone.
+    if (local.sharding?.group === 0) throw new GroupUnavailable('this replica has no current map');
     const target = mapOf(local.sharding).groups.find(({ clusterId }) => clusterId === group);
     if (target === undefined) throw new SessionElsewhere(group);
     local.counts.passedOn += 1;

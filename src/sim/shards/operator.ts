@@ -1,10 +1,11 @@
+import { KVServiceService as keyValues } from '../../../gen/synod/kv/v1/kv.js';
 import { ShardServiceService as service } from '../../../gen/synod/shard/v1/shard.js';
 import { Step, type ShardCommand } from '../../../gen/synod/shard/v1/state.js';
 import type { Stub } from '../../api/table.js';
 import { itemAt } from '../../check/linearizable/arrays.js';
 import type { Replica } from '../../replica/replica.js';
 import { mapCommand } from '../../replica/shards/local-group.js';
-import { CallError } from '../../rpc/call-error.js';
+import { CallError, type CallReason } from '../../rpc/call-error.js';
 import type { Random } from '../../runtime/random.js';
 import { mapOf } from '../../state/shards/map-versions.js';
 import { ApiTransport } from '../clusters/api-transport.js';
@@ -18,6 +19,8 @@ import { movingPrefix, unitPrefix } from './monitor.js';
 import { drawRemoval, type Removal } from './removal.js';
 
 const callOptions = { timeoutMs: 1500 };
+/** The requests of the operator are well formed, and name no cluster or group. */
+const invalidReasons: readonly CallReason[] = ['BAD_REQUEST', 'WRONG_CLUSTER'];
 
 /** Adds the groups to a cluster that already has keys, and then moves shards. It also injects the faults that only shards have. */
 export class ShardOperator {
@@ -65,6 +68,7 @@ export class ShardOperator {
     const undoesRemoval = this.#removal && kind?.$case === 'change' && kind.value.kind?.$case === 'join';
     if (random.below(8) === 0 && !undoesRemoval)
       this.#applyLater(group, command, logUniform(random, 5, 5000), 'shards: late commands');
+    if (kind?.$case === 'enrol') this.#delayFirstMap(group);
     if (kind?.$case !== 'step' || kind.value.move === undefined) return;
     const { move, step, piece } = kind.value;
     const cancel: ShardCommand = {
@@ -128,10 +132,19 @@ export class ShardOperator {
       );
     else if (draw < 17) this.#compact(group);
     else if (draw < 18) this.#separate(group, this.#anyGroup());
-    else {
-      this.withOldMap.add(group);
-      this.#endLater('shards: old maps', () => this.withOldMap.delete(group));
-    }
+    else this.#withholdMap(group);
+  }
+
+  /** In some seeds, a client calls a group that still waits for its first map. */
+  #delayFirstMap(group: number): void {
+    if (this.simulation.randomFor(`first map of group ${group}`).below(4) > 0) return;
+    this.#withholdMap(group);
+    this.#process.after(0, () => void this.#call(keyValues.describe, { wantsHistoryId: false }, group));
+  }
+
+  #withholdMap(group: number): void {
+    this.withOldMap.add(group);
+    this.#endLater('shards: old maps', () => this.withOldMap.delete(group));
   }
 
   /** The simulated loads are too small for the planner, so these plans are random, and often outdated. */
@@ -193,7 +206,7 @@ export class ShardOperator {
       await call;
       return true;
     } catch (error) {
-      if (!(error instanceof CallError) || error.code === 'INTERNAL' || error.reason === 'BAD_REQUEST')
+      if (!(error instanceof CallError) || error.code === 'INTERNAL' || invalidReasons.includes(error.reason))
         this.simulation.reportViolation('clients receive valid errors', String(error));
       return false;
     }
