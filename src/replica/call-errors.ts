@@ -83,6 +83,9 @@ export const notRemembered = (): CallError =>
       'not executed: the cluster does not record request ids, so a retry would execute the write again',
   });
 
+export const outsideCluster = (absence: string): CallError =>
+  new CallError({ code: 'UNAVAILABLE', reason: 'NOT_PROPOSED', message: `not executed: ${absence}` });
+
 export const wrongCluster = (own: string, requested: string): CallError =>
   new CallError({
     code: 'FAILED_PRECONDITION',

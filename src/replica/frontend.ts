@@ -22,6 +22,7 @@ import {
   logCallError,
   notRemembered,
   throwIfRefused,
+  outsideCluster,
   wrongCluster,
 } from './call-errors.js';
 import { LeaderWait, leaderWaitLimitMs } from './leader-wait.js';
@@ -57,6 +58,8 @@ export interface KeyValueFrontendOptions extends RequestQueueOptions {
   readonly isLeaving?: () => boolean;
   /** Whether the replica leaves requests to the others, because its disk hangs. Default: never. */
   readonly isWithdrawn?: () => boolean;
+  /** Why the group of this replica is no part of its cluster. Default: it always is. */
+  readonly absence?: () => string | undefined;
   /** This replica's cluster; undefined while it belongs to none. */
   readonly clusterId: () => string | undefined;
   readonly random: Random;
@@ -180,7 +183,10 @@ export class KeyValueFrontend implements Frontend {
   #checkServes(clusterId: string | undefined): void {
     if (this.#options.isLeaving?.() === true) throw leavingCluster();
     const own = this.#options.clusterId();
-    if (clusterId !== undefined && own !== undefined && clusterId !== own) throw wrongCluster(own, clusterId);
+    if (clusterId === undefined || own === undefined || clusterId === own) return;
+    // A clerk would stay with the cluster that the refusal names, although its other endpoints serve.
+    const absence = clusterId === '' ? this.#options.absence?.() : undefined;
+    throw absence === undefined ? wrongCluster(own, clusterId) : outsideCluster(absence);
   }
 
   get(operation: GetOperation, origin: Origin): Promise<Result> {

@@ -222,6 +222,7 @@ export class Replica<Opened extends Engine = Engine> {
       read: (operation) => state.get(operation),
       prefetch: ({ key }) =>
         state.versions?.backend.table && state.versions.backend.prefetch(utf8Of(key).text),
+      absence: () => this.group.absence,
       clusterId: () => registry.clusterId,
       ...{ log, clock, random: settings.random, closing: this.#closing.signal },
     });
@@ -534,7 +535,7 @@ export class Replica<Opened extends Engine = Engine> {
       return 'the disk is full: writes are rejected until space is freed';
     if (this.#snapshots.isFetching)
       return 'needs log entries that its peers have compacted, and fetches these or a snapshot from them';
-    const closed = closureOf(this.#state.administration);
+    const closed = this.group.absence ?? closureOf(this.#state.administration);
     return this.engine.unavailableReason || this.#admission.unavailableReason || this.#outage() || closed;
   }
 

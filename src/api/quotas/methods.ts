@@ -51,6 +51,7 @@ export function quotaMethods(
   async function list(call: Call): Promise<ListResponse> {
     await barrier(call, replica);
     checkCopyAccess(call, replica.administration);
+    queries?.router.checkInCluster();
     const reports = new QuotaReports();
     const silentGroups: number[] = [];
     const ownReport = quotaReportOf(local);

@@ -111,7 +111,8 @@ export class GroupLinks {
       clock.now() - (link.failedMs.get(address) ?? -Number.MAX_SAFE_INTEGER);
     const address = link.leader ?? peerAddresses.toSorted((one, other) => calmMs(other) - calmMs(one))[0];
     if (closing.aborted) throw notSent('this replica is stopping');
-    if (address === undefined || (clusterId !== '' && calmMs(address) < avoidedMs.atAll))
+    if (address === undefined) throw notSent('the group is vacant; see `synod group list`');
+    if (clusterId !== '' && calmMs(address) < avoidedMs.atAll)
       throw notSent(`the group at ${peerAddresses.join(', ')} is unavailable`);
     const sender = registry.clusterId;
     const stream = new GroupStream({

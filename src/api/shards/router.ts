@@ -41,6 +41,12 @@ export class Router {
     this.#duties = new ShardDuties(local, this.links.applyIn);
   }
 
+  /** A group outside the cluster cannot say which others exist, or what they hold. @throws CallError */
+  checkInCluster(): void {
+    const { absence } = this.local;
+    if (absence !== undefined) throw new GroupUnavailable(absence);
+  }
+
   /**
    * Continues a request that has failed here. A write is tried again only if it was certainly not executed.
    * @param hadAuth whether Auth was enabled when the client was checked
@@ -54,7 +60,7 @@ export class Router {
   ): Promise<Response> {
     if (!(failure instanceof NotHere)) throw failure;
     const { local } = this;
-    if (local.exclusion !== undefined) throw new GroupUnavailable(local.exclusion);
+    this.checkInCluster();
     const { clock } = local.options.settings;
     const startMs = clock.now();
     local.counts.passedOn += 1;
@@ -108,9 +114,7 @@ export class Router {
   /** Sends a call to the group of its session, and to no other. @param group its cluster id @throws CallError */
   async relay(group: string, outgoing: Outgoing, call: Call): Promise<Buffer | LongResponse> {
     const { local } = this;
-    if (local.exclusion !== undefined) throw new GroupUnavailable(local.exclusion);
-    // A replica that is joining knows no group, not even group 1, so it cannot say that one is gone.
-    if (local.sharding?.group === 0) throw new GroupUnavailable('this replica has no current map');
+    this.checkInCluster();
     const target = mapOf(local.sharding).groups.find(({ clusterId }) => clusterId === group);
     if (target === undefined) throw new SessionElsewhere(group);
     local.counts.passedOn += 1;

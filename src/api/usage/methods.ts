@@ -25,6 +25,7 @@ export function usageMethods(replica: ServiceBackend, queries: GroupQueries): Me
   function checkAccess(call: Call): void {
     const { administration } = replica;
     checkCopyAccess(call, administration);
+    queries.router.checkInCluster();
     if (administration.isImporting && administration.source?.isProven !== true)
       throw closedToClients(administration);
   }

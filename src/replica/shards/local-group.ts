@@ -75,6 +75,8 @@ export const replacedText =
 export const removedText =
   'this group has been removed; stop its replicas, and use the endpoints of the other groups';
 
+const unjoinedText = 'this group waits to join its cluster; run `synod group add` at group 1';
+
 function nameOf({ kind }: ShardCommand): string {
   if (kind?.$case === 'step')
     return kind.value.piece?.isLast ? 'last-import' : Step[kind.value.step].toLowerCase();
@@ -111,9 +113,14 @@ export class LocalGroup {
     this.clock = options.settings.clock;
   }
 
-  /** Whether a group has ever been added. */
+  /** Whether a group has ever been added, or this one waits for that. The local state is then not that of the whole cluster. */
   get hasLanes(): boolean {
-    return this.sharding?.map?.hasLanes === true;
+    return this.sharding?.map?.hasLanes === true || this.isUnjoined;
+  }
+
+  /** Whether this cluster is enrolled or restored as a group, and has no map yet. */
+  get isUnjoined(): boolean {
+    return this.sharding?.group === 0;
   }
 
   /** Whether this group has released its keys because another cluster has taken its place. */
@@ -132,6 +139,11 @@ export class LocalGroup {
   get exclusion(): string | undefined {
     if (this.isReplaced) return replacedText;
     return this.isRemoved ? removedText : undefined;
+  }
+
+  /** As `exclusion`, and also before this group has joined. It passes its health checks then, so that `synod group add` reaches it. */
+  get absence(): string | undefined {
+    return this.isUnjoined ? unjoinedText : this.exclusion;
   }
 
   get quotaUse(): QuotaUse {

@@ -1,7 +1,9 @@
 import { expect } from 'chai';
 import { KVService, LeaseService } from '../../../gen/etcdserverpb/rpc.js';
 import { KVServiceService as keyValues } from '../../../gen/synod/kv/v1/kv.js';
+import { QuotaServiceService as quotas } from '../../../gen/synod/quota/v1/quota.js';
 import { ShardServiceService as shards } from '../../../gen/synod/shard/v1/shard.js';
+import { UsageServiceService as usage } from '../../../gen/synod/usage/v1/usage.js';
 import type { Stub } from '../../../src/api/table.js';
 import { CallError } from '../../../src/rpc/call-error.js';
 import { ApiTransport } from '../../../src/sim/clusters/api-transport.js';
@@ -36,6 +38,10 @@ for (const namesRoot of [false, true]) {
       Put: () => call(KVService.put, put('k', 'v')),
       Range: () => call(KVService.range, range('k')),
       LeaseGrant: () => call(LeaseService.leaseGrant, { TTL: 60n, ID: 0n }),
+      LeaseTimeToLive: () => call(LeaseService.leaseTimeToLive, { ID: 7n, keys: false }),
+      LeaseLeases: () => call(LeaseService.leaseLeases, {}),
+      Space: () => call(usage.space, { prefix: Buffer.alloc(0), depth: 1, limit: 0 }),
+      'List of quotas': () => call(quotas.list, {}),
       CloseSession: () => call(keyValues.closeSession, { clientId }),
     };
 

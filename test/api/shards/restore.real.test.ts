@@ -118,6 +118,36 @@ describe('a restore of several groups', () => {
     ).finally(() => directory.remove());
   });
 
+  it('gives no results of its own for a group that is not added yet, and clerks pass over it', () =>
+    withGroups(async (groups, at) => {
+      const { ID, backup } = await filled(groups, at(1));
+      const [one, two] = [
+        await restored(groups, backup, '--group', '1'),
+        await restored(groups, backup, '--group', '2'),
+      ];
+      const [atTwo, remedy] = [['--endpoints', two.address], 'synod group add'];
+      for (const call of [
+        two.client.leaseTimeToLive({ ID, keys: false }),
+        two.client.leaseLeases({}),
+        two.client.range(range('t/a/1')),
+      ].map(failure))
+        expect(await call).to.include('UNAVAILABLE');
+      expect((await runClient(['get', 't/a/1', '--timeout', '1s', ...atTwo])).stderr).to.include(remedy);
+      const saved = await runClient(['snapshot', 'save', join(groups.directory, 'part'), ...atTwo]);
+      expect([saved.exitCode, saved.stderr.includes('group 1 saves')]).to.deep.equal([
+        exitCodes.refused,
+        true,
+      ]);
+      expect(await synod('status', ...atTwo))
+        .to.include(remedy)
+        .and.not.include('No action');
+      expect(await synod('get', 'plain', '--endpoints', `${two.address},${one.address}`)).to.include('saved');
+
+      await synod('group', 'add', two.address, '--endpoints', one.address);
+      expect((await two.client.leaseTimeToLive({ ID, keys: false })).grantedTTL).to.equal(600n);
+      expect(await synod('status', ...atTwo)).not.to.include('waits to join');
+    }));
+
   it('takes the newer keys and borders of the intact groups if group 1 is lost', () =>
     withGroups(async (groups, at) => {
       const { backup } = await filled(groups, at(1));
