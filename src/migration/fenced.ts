@@ -9,12 +9,13 @@ import { formatAddress, type Address } from '../rpc/address.js';
 import { isRelay } from '../rpc/relay-probe.js';
 import { initialAuth, type Auth } from '../state/auth/auth.js';
 import { ChangeoverPhase, hasChangedOver, isFencing, type Changeover } from '../state/changeover.js';
+import { checkTwoClusters } from './addresses.js';
 import { clearAlarm, foreignAlarm, hasAlarm, raiseAlarm, rejectsWrites } from './alarm.js';
 import { Copy, importStateOf, isRestricted, sendStep, type MigrationOptions } from './copy.js';
 import { MigrationError, Mismatch, withOwnSignal, type Endpoints } from './endpoints.js';
 import { checkConfirmation, confirmStopped, watchUntilConfirmed } from './hold.js';
 import { keepLeasesAlive } from './leases.js';
-import { checkNotFrozen, checkTwoClusters, otherSource, targetObstacle, type Migrated } from './migration.js';
+import { checkNotFrozen, otherSource, targetObstacle, type Migrated } from './migration.js';
 import { clusterIdOf, leaseIdsOf, overdueLeases, respondingClusters, revisionOf } from './reads.js';
 import { currentAuth, hasAuth, hasAuthChanged } from './source.js';
 

@@ -4,23 +4,31 @@ import { ChangeoverPhase, type Changeover } from '../state/changeover.js';
 import { hasAlarm, raiseAlarm } from './alarm.js';
 import { importStateOf, sendStep, type Clusters } from './copy.js';
 import { MigrationError, poll, type Endpoints } from './endpoints.js';
-import { clustersAt, headerOf, respondingClusters } from './reads.js';
+import { clusterIdOf, clustersAt, headerOf, respondingClusters } from './reads.js';
 
 type OnNote = (text: string) => void;
 
 const wrongConfirmation =
   'etcd still responds after the confirmation, so a lock can get two holders; stop all of its members now';
 
+/** An address can lead to Synod by now, while etcd still runs at the others. @throws MigrationError */
+async function fencedCluster(from: Endpoints, changeover: Changeover): Promise<Endpoints> {
+  if ((await clusterIdOf(from)) === changeover.sourceClusterId) return from;
+  const { members } = from;
+  const isFenced = await Promise.all(members.map((member) => stillResponds(member, changeover)));
+  const member = members.find((_, index) => isFenced[index]);
+  if (member !== undefined) return member;
+  throw new MigrationError('--from no longer leads to the fenced cluster, so its alarm is not watched');
+}
+
 /** Raises the alarm again if someone has disarmed it. Describes the writes that etcd has accepted; undefined if there are none. */
 async function keepFence(
-  etcd: Endpoints,
+  from: Endpoints,
   changeover: Changeover,
   onNote: OnNote,
 ): Promise<string | undefined> {
   const { sourceClusterId, alarmId, revision } = changeover;
-  // The address can lead to Synod by now.
-  if (String((await headerOf(etcd)).clusterId) !== sourceClusterId)
-    throw new MigrationError('--from no longer leads to the fenced cluster, so its alarm is not watched');
+  const etcd = await fencedCluster(from, changeover);
   if (!(await hasAlarm(etcd, alarmId))) {
     await raiseAlarm(etcd, alarmId);
     onNote("warning: etcd's alarm was disarmed, and is now raised again");

@@ -3,9 +3,10 @@ import { fromBinaryString } from '../runtime/bytes.js';
 import type { Auth } from '../state/auth/auth.js';
 import { hasChangedOver, isFencing } from '../state/changeover.js';
 import type { ImportedChange } from '../state/mvcc/import.js';
+import { checkTwoClusters } from './addresses.js';
 import { Copy, importStateOf, isRestricted, type Clusters, type MigrationOptions } from './copy.js';
-import { MigrationError, OtherMove, Refusal } from './endpoints.js';
-import { clusterIdOf, clustersAt, leaseIdsOf, leasesOfKeys } from './reads.js';
+import { MigrationError, OtherMove } from './endpoints.js';
+import { clusterIdOf, leaseIdsOf, leasesOfKeys } from './reads.js';
 import { currentAuth } from './source.js';
 
 export interface Migrated {
@@ -45,13 +46,6 @@ function otherMove(state: ApplyResponse): string | undefined {
 export function targetObstacle(state: ApplyResponse): string | undefined {
   const isUsed = 'Synod is not empty: it has been written to, or has leases or users. Start a new cluster';
   return otherMove(state) ?? (state.canBegin ? undefined : isUsed);
-}
-
-/** With itself as the source, Synod would close, and record an id that no etcd has. @throws Refusal */
-export async function checkTwoClusters({ etcd, synod }: Clusters): Promise<void> {
-  const [sources, targets] = await Promise.all([clustersAt(etcd), clustersAt(synod)]);
-  if (sources.some((id) => targets.includes(id)))
-    throw new Refusal('--from and --endpoints lead to the same cluster');
 }
 
 /** Describes why a copy that an earlier run has left must not be replaced; undefined if there is no such copy. */

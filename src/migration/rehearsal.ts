@@ -10,6 +10,7 @@ import { defaultSessionParameters } from '../state/limits.js';
 import { KeyValueStateMachine } from '../state/machine.js';
 import { liveBytesOf } from '../state/mvcc/version.js';
 import { usedBytes } from '../state/quota.js';
+import { checkTwoClusters } from './addresses.js';
 import { foreignAlarm } from './alarm.js';
 import { timeComparison } from './compare.js';
 import { importStateOf } from './copy.js';
@@ -22,7 +23,7 @@ import {
   silentRelay,
   type FenceOptions,
 } from './fenced.js';
-import { checkTwoClusters, needsFence, otherSource, targetObstacle } from './migration.js';
+import { needsFence, otherSource, targetObstacle } from './migration.js';
 import { clusterIdOf, grantedSecondsOf, leaseIdsOf } from './reads.js';
 import { withSnapshot } from './source.js';
 
@@ -122,7 +123,9 @@ export async function rehearse(
       obstacles.push(`the data exceeds Synod's quota of ${dbSizeQuota} bytes`);
   } catch (error) {
     if (!(error instanceof MigrationError)) throw error;
-    notes.push(`the target was not checked (${error.message})`);
+    if (error.code === 'UNIMPLEMENTED')
+      obstacles.push(`--endpoints leads to no Synod that can import (${error.message})`);
+    else notes.push(`the target was not checked (${error.message})`);
   }
   const alarm = withFence ? await foreignAlarm(etcd, ownAlarmId) : undefined;
   if (alarm !== undefined) obstacles.push(alarm);

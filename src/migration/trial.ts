@@ -7,10 +7,11 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { ApplyResponse, Proof } from '../../gen/synod/admin/v1/admin.js';
 import type { CallCode } from '../rpc/call-error.js';
 import { hasChangedOver, isFencing } from '../state/changeover.js';
+import { checkTwoClusters } from './addresses.js';
 import { compareKeys } from './compare.js';
 import { Copy, importStateOf, isRestricted, type MigrationOptions } from './copy.js';
 import { MigrationError, Mismatch, Refusal, withOwnSignal, type Endpoints } from './endpoints.js';
-import { checkNotFrozen, checkTwoClusters, otherSource, targetObstacle } from './migration.js';
+import { checkNotFrozen, otherSource, targetObstacle } from './migration.js';
 import { clusterIdOf, clustersAt } from './reads.js';
 
 export interface TrialOptions extends MigrationOptions {

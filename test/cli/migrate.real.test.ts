@@ -8,7 +8,7 @@ import { latestVersion } from '../../src/state/versions.js';
 import { failure, put, range } from '../api/etcd/etcd-client.js';
 import { runCommand } from '../processes/command.js';
 import { startLocalCluster, type LocalCluster } from '../support/local-cluster.js';
-import { callAt } from '../support/users.js';
+import { callAt, enableAuth, passwordOf } from '../support/users.js';
 
 // Synod stands in for etcd here. differential/fence.soak.test.ts has the real one.
 describe('the refusals of synod migrate', () => {
@@ -57,6 +57,28 @@ describe('the refusals of synod migrate', () => {
     for (const from of [addressOf(target), `${addressOf(source)},${addressOf(target)}`])
       for (const flags of [['--fence'], ['--dry-run']])
         expect(await migrate(...flags, '--from', from), from).to.match(/^3 [^]*lead to the same cluster/);
+  });
+
+  it('name an address of --from that rejects the credentials which the others accept', async () => {
+    await enableAuth(callAt(addressOf(target)));
+    const from = ['--from', `${addressOf(source)},${addressOf(target)}`];
+    const login = ['--user', 'root'];
+    const words = ['migrate', '--dry-run', ...from, '--endpoints', addressOf(target), ...login];
+    const { exit, stderr } = await runCommand(words, { environment: { SYNOD_PASSWORD: passwordOf('root') } });
+    expect(`${exit} ${stderr}`)
+      .to.match(/^3 /)
+      .and.include(`etcd at ${addressOf(target)}: `);
+  });
+
+  it('name the members of different clusters in --from', async () => {
+    const other = await startLocalCluster(1);
+    try {
+      expect(await migrate('--dry-run', '--from', `${addressOf(source)},${addressOf(other)}`))
+        .to.match(/^3 .*different clusters/)
+        .and.include(addressOf(other));
+    } finally {
+      await other.close();
+    }
   });
 
   it('keep the new steps out of the log before state version 16', async () => {

@@ -183,7 +183,7 @@ export const describeFence = (version: string, program: readonly string[], resto
           renameSync(join(points, 'next'), join(points, String(passed.length)));
         }
       }
-      return { command, passed, drive };
+      return { command, passed, drive, points };
     }
 
     async function run(flags: string, exit: number | string, atPoint?: AtPoint) {
@@ -467,6 +467,18 @@ export const describeFence = (version: string, program: readonly string[], resto
       command.kill('SIGCONT');
       await command.printed('stderr', /raised again[^]*Synod lacks its revisions/);
       expect(await writable()).to.equal('Synod');
+
+      // The first address leads to Synod by now.
+      command.kill('SIGSTOP');
+      await disarm();
+      const mixed = start(['--fence', `--from=${relays[0]},https://${etcd.tlsAddresses[0]}`]);
+      // `drive` would check the stores while the alarm is still disarmed.
+      for (const point of ['1', '2']) writeFileSync(join(mixed.points, point), '');
+      await mixed.command.printed('stderr', /raised again|not watched/);
+      expect(await writable()).to.equal('Synod');
+      mixed.command.kill('SIGKILL');
+      command.kill('SIGCONT');
+
       await etcd.stop();
       await run('--confirm', 0);
       const { exit, stdout } = await command.exited;

@@ -102,6 +102,13 @@ describe('synod migrate', () => {
     );
   });
 
+  it('fails a dry run with swapped addresses', async () => {
+    await start(1);
+    const { exit, stdout } = await migrate('--dry-run', '--from', synod.address, '--endpoints', etcd.address)
+      .exited;
+    expect(`${exit} ${stdout}`).to.match(/^3 .*--endpoints leads to no Synod/);
+  });
+
   it('opens while leases keep expiring, and keeps a lease exactly as long as its keys', async () => {
     await start(1);
     const call = callAt(etcd.address);
