@@ -25,7 +25,8 @@ async function logIn(channel: Client, name: string, password: string): Promise<s
     return (await unaryCall(channel, AuthService.authenticate)({ name, password }, { timeoutMs })).token;
   } catch (error) {
     const { code, message } = toCallError(error);
-    if (code === 'FAILED_PRECONDITION') return undefined;
+    // A learner of etcd refuses every login with the same code, so the caller must try another member.
+    if (code === 'FAILED_PRECONDITION' && !message.includes('for learner')) return undefined;
     const isFinal = message.includes('authentication failed') || code === 'UNIMPLEMENTED';
     const hasStrayBlanks = message.includes('invalid user ID or password') && password !== password.trim();
     const hint = hasStrayBlanks

@@ -2,7 +2,14 @@ import { Metadata } from '@grpc/grpc-js';
 import { expect } from 'chai';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { AuthService, KVService, LeaseService, WatchService } from '../../gen/etcdserverpb/rpc.js';
+import {
+  AuthService,
+  ClusterService,
+  KVService,
+  LeaseService,
+  MaintenanceService,
+  WatchService,
+} from '../../gen/etcdserverpb/rpc.js';
 import { channelsToEtcd } from '../../src/cli/migrate/clusters.js';
 import { Endpoints, MigrationError } from '../../src/migration/endpoints.js';
 import { compareKeys } from '../../src/migration/compare.js';
@@ -16,7 +23,8 @@ import { etcdMembers, type EtcdMembers } from '../support/etcd-members.js';
 import { stopProcesses } from '../support/process.js';
 import { rejection } from '../support/rejection.js';
 import { hangLimitMs } from '../support/run-settings.js';
-import { callAt, loggedIn, newUser, passwordOf } from '../support/users.js';
+import { until } from '../support/until.js';
+import { callAt, enableAuth, loggedIn, newUser, passwordOf } from '../support/users.js';
 import { contentOf, fill } from './contents.js';
 import { itWhenExhaustive } from '../support/exhaustive.js';
 
@@ -107,6 +115,33 @@ describe('synod migrate', () => {
     const { exit, stdout } = await migrate('--dry-run', '--from', synod.address, '--endpoints', etcd.address)
       .exited;
     expect(`${exit} ${stdout}`).to.match(/^3 .*--endpoints leads to no Synod/);
+  });
+
+  it('accepts a learner in --from, which refuses logins', async () => {
+    await start(1);
+    const flagsOf = () => [
+      ...['--name=learner', '--initial-cluster-state=existing'],
+      `--initial-cluster=m0=${etcd.peers[0]},learner=${learner.peers[0]}`,
+    ];
+    const learner: EtcdMembers = await etcdMembers('etcd', join(directory.path, 'learner'), 1, [], {
+      flagsOf,
+    });
+    await callAt(etcd.address)(ClusterService.memberAdd, { peerURLs: learner.peers, isLearner: true });
+    await enableAuth(callAt(etcd.address));
+    // A learner never reports that it is healthy.
+    learner.start().catch(() => undefined);
+    await until(
+      'the learner has the users',
+      hangLimitMs,
+      async () =>
+        (await failure(callAt(learner.address)(MaintenanceService.status, {}))).includes(
+          'user name is empty',
+        ) || undefined,
+    );
+    for (const from of [`${etcd.address},${learner.address}`, `${learner.address},${etcd.address}`]) {
+      const { exit, stdout } = await migrate('--dry-run', '--from', from).exited;
+      expect(exit, stdout).to.equal(0);
+    }
   });
 
   it('opens while leases keep expiring, and keeps a lease exactly as long as its keys', async () => {
