@@ -120,7 +120,7 @@ export class StoreCalls {
         replica.leaseRemainingMs(id),
       ),
       replica: replica.identity.replica,
-      group: replica.group?.hasLanes ? replica.group.number : undefined,
+      group: replica.group?.hasLanes && !replica.group.isUnjoined ? replica.group.number : undefined,
       writeObstacle: this.#writeObstacle(rights, request)?.message ?? '',
     };
   };

@@ -146,12 +146,14 @@ function lostMajority(
 const serves = ({ report }: MemberState): boolean =>
   report?.serving === true && !hasFullDisk({ report }) && !isCatchingUp(report);
 
-/** A replica that lacks a leader or a majority can still vote; one with any other trouble may not. */
+/** A replica that lacks a leader or a majority, or that only rejects its clients, can still vote; one with any other trouble may not. */
 const canVote = ({ report }: MemberState): boolean =>
   report !== undefined &&
   !hasFullDisk({ report }) &&
   (isUntroubled(report) ||
-    /^no (leader|contact)|^the backup directory|fetches a snapshot/.test(report.trouble));
+    /^no (leader|contact)|^the backup directory|^closed to clients|^this group waits|fetches a snapshot/.test(
+      report.trouble,
+    ));
 
 function summarizeService(members: readonly MemberState[], newest: ReachableStatus): Summary {
   const voters = members.filter(({ isVoter }) => isVoter);

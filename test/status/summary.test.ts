@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { unjoinedText } from '../../src/replica/shards/local-group.js';
 import { mayFail } from '../../src/status/quorum.js';
 import type { ReachableStatus } from '../../src/status/report.js';
 import { summarize } from '../../src/status/summary.js';
@@ -84,6 +85,16 @@ const cases: [name: string, answers: ReachableStatus[], start: string][] = [
     'a single replica',
     cluster({ voters: 1 }),
     'ok: 1 of 1 replica is serving. The cluster cannot tolerate a failure. No action',
+  ],
+  [
+    'a group that waits to be added',
+    cluster({ all: { trouble: unjoinedText } }),
+    'warning: 3 of 3 replicas are serving. The cluster can tolerate one failure. Replica 1: this group waits',
+  ],
+  [
+    'a frozen cluster',
+    cluster({ all: { trouble: 'closed to clients: `synod migrate-back` has frozen it' } }),
+    'warning: 3 of 3 replicas are serving. The cluster can tolerate one failure. Replica 1: closed to clients',
   ],
   ['repeated endpoints', [...cluster({}), ...cluster({})], 'ok: 3 of 3'],
   ['no answer', [], 'critical: No replica is responding.'],

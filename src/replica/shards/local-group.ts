@@ -75,7 +75,8 @@ export const replacedText =
 export const removedText =
   'this group has been removed; stop its replicas, and use the endpoints of the other groups';
 
-const unjoinedText = 'this group waits to join its cluster; run `synod group add` at group 1';
+export const unjoinedText =
+  'this group waits to join its cluster; run `synod group add` at group 1, with --as if it replaces a lost group';
 
 function nameOf({ kind }: ShardCommand): string {
   if (kind?.$case === 'step')
