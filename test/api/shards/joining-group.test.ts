@@ -25,7 +25,8 @@ for (const namesRoot of [false, true]) {
       return groups.control.run(send(request, { timeoutMs: 5000, session }));
     };
     const text = (sequence: number) => ({
-      ...{ key: 'text', value: 'v' },
+      key: 'text',
+      value: 'v',
       session: { clientId, sequence, acknowledgedThrough: 0 },
     });
     const calls = {

@@ -125,7 +125,8 @@ describe('a restore of several groups', () => {
         await restored(groups, backup, '--group', '1'),
         await restored(groups, backup, '--group', '2'),
       ];
-      const [atTwo, remedy] = [['--endpoints', two.address], 'synod group add'];
+      const atTwo = ['--endpoints', two.address];
+      const remedy = 'synod group add';
       for (const call of [
         two.client.leaseTimeToLive({ ID, keys: false }),
         two.client.leaseLeases({}),
