@@ -24,12 +24,20 @@ export const toBinaryString = (bytes: Uint8Array): string => bufferOf(bytes).toS
 
 export const fromBinaryString = (text: string): Buffer => Buffer.from(text, 'latin1');
 
-/** In V8, a slice of a binary string keeps the whole string in memory, and this copy does not. */
-export const copyOf = (text: string): string => toBinaryString(fromBinaryString(text));
+const twoByteCharacter = /[\u0100-\uffff]/;
+
+/**
+ * In V8, a slice of a string keeps the whole string in memory, and this copy does not. It passes through bytes, because any function from
+ * string to string may return its argument. Unlike UTF-8, both encodings preserve a lone surrogate.
+ */
+export function copyOf(text: string): string {
+  const encoding = twoByteCharacter.test(text) ? 'utf16le' : 'latin1';
+  return Buffer.from(text, encoding).toString(encoding);
+}
 
 /** The beginning of any string, which can be stored without keeping the rest in memory. */
 export const beginningOf = (text: string, length: number): string =>
-  text.length <= length ? text : structuredClone(text.slice(0, length));
+  text.length <= length ? text : copyOf(text.slice(0, length));
 
 export const readBinaryString = (source: Buffer, start: number, end: number): string =>
   start < end ? latin1Slice.call(source, start, end) : '';

@@ -1,3 +1,4 @@
+import { copyOf } from '../../runtime/bytes.js';
 import { HeavyKeys, type Amounts, type KeyAmounts } from './heavy-keys.js';
 
 /** How keys are added up. */
@@ -101,7 +102,7 @@ export class Sums<Field extends string> {
     if (this.#rows.size === rowsLimit) this.#rows = new Map(this.#largestRows(rowsLimit / 2));
     const row = { amounts: { ...this.zero }, heavyKeys: [] };
     // A slice of a string keeps the whole string in memory, so the name is copied.
-    this.#rows.set(structuredClone(name), row);
+    this.#rows.set(copyOf(name), row);
     return row;
   }
 
