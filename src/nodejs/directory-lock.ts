@@ -1,8 +1,9 @@
 import { randomUUID } from 'node:crypto';
 import { link, mkdir, mkdtemp, open, readdir, rm, rmdir, stat, statfs, symlink } from 'node:fs/promises';
-import { connect, createServer, type Server } from 'node:net';
+import { connect, createServer } from 'node:net';
 import { join, resolve as absolutePath } from 'node:path';
 import { errorMessage } from '../runtime/errors.js';
+import { holdAbstractName } from './abstract-socket.js';
 import { lacksDescriptors, whenDescriptorsAllow } from './descriptors.js';
 import { directoryMode, UnusableDirectory } from './directory.js';
 import { codeOf } from './disk.js';
@@ -49,11 +50,7 @@ export async function lockDirectory(
   if (shared !== undefined && !isAllowed) throw sharedDirectory(directory, shared);
   try {
     const sockets = await whenDescriptorsAllow(() => takeLock(directory));
-    return {
-      release: async () => {
-        await Promise.all(sockets.map(closeServer));
-      },
-    };
+    return { release: () => releaseAll(sockets) };
   } catch (error) {
     if (error instanceof DirectoryInUse) throw error;
     throw new UnusableDirectory(directory, `cannot be locked: ${errorMessage(error)}`, error);
@@ -66,8 +63,7 @@ export async function lockDirectory(
  */
 export async function lockLocally(directory: string, purpose: string): Promise<DirectoryLock | undefined> {
   if (process.platform !== 'linux') return undefined;
-  const socket = await holdAbstractSocket(directory, `synod-${purpose}`);
-  return { release: () => closeServer(socket) };
+  return holdAbstractSocket(directory, `synod-${purpose}`);
 }
 
 /** Removes the lock of a directory whose files have moved. The caller holds it. Files of other programs stay, with their folder. */
@@ -104,11 +100,11 @@ const sharedDirectory = (directory: string, fileSystem: string): UnusableDirecto
   );
 
 /** Returns the sockets that hold the lock. @throws DirectoryInUse */
-async function takeLock(directory: string): Promise<readonly Server[]> {
+async function takeLock(directory: string): Promise<readonly DirectoryLock[]> {
   await mkdir(join(directory, lockFolder), { recursive: true, mode: directoryMode });
   const { path: folder, close } = await shortPathTo(join(directory, lockFolder));
   const draft = join(folder, randomUUID());
-  const sockets: Server[] = [];
+  const sockets: DirectoryLock[] = [];
   try {
     sockets.push(await listenAt(draft));
     if (!(await becomeHighest(folder, draft))) throw new DirectoryInUse(directory);
@@ -116,7 +112,7 @@ async function takeLock(directory: string): Promise<readonly Server[]> {
     if (process.platform === 'linux') sockets.push(await holdAbstractSocket(directory, 'synod'));
     return sockets;
   } catch (error) {
-    await Promise.all(sockets.map(closeServer));
+    await releaseAll(sockets);
     throw error;
   } finally {
     await rm(draft, { force: true });
@@ -176,28 +172,30 @@ async function linkUnlessTaken(from: string, to: string): Promise<boolean> {
   }
 }
 
-/** Listens on a socket without a file, which is named after device and inode. @throws DirectoryInUse */
-async function holdAbstractSocket(directory: string, name: string): Promise<Server> {
+/** Holds a socket without a file, which is named after device and inode. @throws DirectoryInUse */
+async function holdAbstractSocket(directory: string, name: string): Promise<DirectoryLock> {
   const { dev, ino } = await stat(directory, { bigint: true });
   try {
-    return await listenAt(`\0${name}-${dev}-${ino}`.padEnd(108, '\0'));
+    return await holdAbstractName(`${name}-${dev}-${ino}`);
   } catch (error) {
     throw codeOf(error) === 'EADDRINUSE' ? new DirectoryInUse(directory) : error;
   }
 }
 
-async function listenAt(path: string): Promise<Server> {
+async function listenAt(path: string): Promise<DirectoryLock> {
   const server = createServer((socket) => socket.destroy());
   await new Promise<void>((resolve, reject) => {
     server.once('error', reject);
     // A process of another user must be able to connect, or it could not distinguish a dead owner from a living one.
-    server.listen({ path, exclusive: true, writableAll: !path.startsWith('\0') }, resolve);
+    server.listen({ path, exclusive: true, writableAll: true }, resolve);
   });
-  return server.unref();
+  server.unref();
+  return { release: () => new Promise((resolve) => server.close(() => resolve())) };
 }
 
-const closeServer = (server: Server): Promise<void> =>
-  new Promise((resolve) => server.close(() => resolve()));
+async function releaseAll(sockets: readonly DirectoryLock[]): Promise<void> {
+  await Promise.all(sockets.map((socket) => socket.release()));
+}
 
 /** Whether a process listens on a socket. An error that proves no end, such as a full backlog, counts as a listener. */
 function hasListener(path: string): Promise<boolean> {
