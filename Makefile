@@ -91,7 +91,7 @@ FUZZ_FLAGS = $(if $(SEED),--seed "$(SEED)") $(if $(COUNT),--count "$(COUNT)") \
 .PHONY: help build build-tests package typecheck run test test-real test-all test-labs-on-disks compat test-linux test-linux-docs test-linux-hosts test-page interop apps scenarios sim sim-long mutants fuzz stress bench lint format gen clean
 
 help: ## list the targets
-	@sed -nE 's/^([a-z-]+):[^#]*## (.*)/\1\t\2/p' Makefile | expand -t 14
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 build: $(BUILT) ## compile the product to build/
 
@@ -103,11 +103,11 @@ $(INSTALLED): package.json package-lock.json .npmrc
 
 # Folders are prerequisites too, so that a deleted source file takes its output with it. `make lint` checks the types.
 # The libraries and fonts of the pages are copied, so that the package does not depend on them.
-$(BUILT): $(INSTALLED) $(shell find src/. gen/. proto/.) $(wildcard tsconfig*.json bundle*.js)
+$(BUILT): $(INSTALLED) $(shell find src/. gen/. proto/.) $(wildcard tsconfig*.json scripts/bundle*.js)
 	@rm -rf build/src build/gen $@
 	$(TSC) --noCheck -p tsconfig.build.json
-	node bundle.js build/src/cli/main.js
-	node bundle-client.js
+	node scripts/bundle.js build/src/cli/main.js
+	node scripts/bundle-client.js
 	$(TSC) --noCheck -p src/page/browser
 	$(TSC) --noCheck -p src/diagram/browser
 	$(BIN)/buf build --as-file-descriptor-set -o build/descriptors.binpb
@@ -127,26 +127,15 @@ $(BUILT): $(INSTALLED) $(shell find src/. gen/. proto/.) $(wildcard tsconfig*.js
 $(TESTS_BUILT): $(BUILT) $(shell find test/. bench/. -name fixtures -prune -o -type d -print -o -name '*.ts' -print)
 	@rm -rf build/test build/bench $@
 	$(TSC) -p tsconfig.test.json
-	node bundle.js build/test/scenarios/durability/replica-main.js
+	node scripts/bundle.js build/test/scenarios/durability/replica-main.js
 	@touch $@
 
 package: build ## pack the npm packages synod and synod-client into build/
 	npm pack --silent --pack-destination build . ./build/synod-client
 
-.PHONY: release node code-cache
+include release/release.mk
 
-release: build node build/etcdctl/etcdctl ## write the archive with Node.js and etcdctl to build/release; needs Go, micromamba and readelf
-	node release/archive.js
-
-build/etcdctl/etcdctl: test/interop/etcd/go.mod release/etcdctl.js release/tools.js
-	node release/etcdctl.js
-	@touch $@
-
-node: build/node/bin/node ## put the Node.js of the release into build/node; needs micromamba and readelf
-
-build/node/bin/node: release/node-packages.txt release/node.js release/tools.js
-	node release/node.js
-
+.PHONY: code-cache
 # The bytecode of a bundle fits only the version of Node.js that wrote it. This writes it again, with the one in PATH.
 code-cache: build-tests
 	for bundle in $$(find $(CURDIR)/build/{src,test} -name '*.bundle.cjs'); do \
@@ -319,7 +308,7 @@ typecheck: $(INSTALLED) ## check the types
 
 .PHONY: lint-patterns
 lint-patterns: $(INSTALLED)
-	node check-patterns.js
+	node scripts/check-patterns.js
 
 lint: lint-parts typecheck lint-patterns ## check types, style, regular expressions, layers and the compatibility of proto/
 	$(BIN)/oxlint src test bench

@@ -2,7 +2,7 @@
 import { readFile, writeFile } from 'node:fs/promises';
 import { basename, dirname, relative, resolve } from 'node:path';
 import { build } from 'esbuild';
-import { writeCodeCache } from './build/src/nodejs/code-cache.js';
+import { writeCodeCache } from '../build/src/nodejs/code-cache.js';
 import { licensesOf, manifestOf } from './bundle-licenses.js';
 
 const entry = process.argv[2];

@@ -3,7 +3,7 @@
 import { copyFile, cp, mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { build } from 'esbuild';
-import * as client from './build/src/client/index.js';
+import * as client from '../build/src/client/index.js';
 import { licensesOf, manifestOf } from './bundle-licenses.js';
 
 const entryPoints = 'build/package';
