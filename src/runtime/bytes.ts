@@ -1,14 +1,5 @@
 import { Buffer } from 'node:buffer';
 
-interface Latin1Methods {
-  readonly latin1Slice: (this: Buffer, start: number, end: number) => string;
-  readonly latin1Write: (this: Buffer, text: string, offset: number, length: number) => number;
-}
-
-/** `toString` and `write` call these after looking up the encoding, which takes as long as copying a short value. */
-// oxlint-disable-next-line typescript/no-unsafe-assignment -- The types of Node.js omit these methods.
-const { latin1Slice, latin1Write }: Latin1Methods = Buffer.prototype;
-
 export const sameBytes = (left: Uint8Array, right: Uint8Array): boolean =>
   left === right || Buffer.compare(left, right) === 0;
 
@@ -40,11 +31,11 @@ export const beginningOf = (text: string, length: number): string =>
   text.length <= length ? text : copyOf(text.slice(0, length));
 
 export const readBinaryString = (source: Buffer, start: number, end: number): string =>
-  start < end ? latin1Slice.call(source, start, end) : '';
+  source.toString('latin1', start, end);
 
 /** The target must have room. Returns the offset after the text. For few bytes, a loop is faster than a native call. */
 export function writeBinaryString(target: Buffer, text: string, offset: number): number {
-  if (text.length > 32) latin1Write.call(target, text, offset, text.length);
+  if (text.length > 32) target.write(text, offset, 'latin1');
   else for (let index = 0; index < text.length; index += 1) target[offset + index] = text.charCodeAt(index);
   return offset + text.length;
 }

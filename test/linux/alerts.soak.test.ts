@@ -355,8 +355,11 @@ describe('The shipped alerts, with Prometheus and real causes', function () {
   });
 
   fires(['StatesDiffer'], 'the memory of one of two replicas changes a key', async () => {
-    const fault = `const { latin1Slice } = Buffer.prototype;
-      Buffer.prototype.latin1Slice = function (...range) { return latin1Slice.apply(this, range).replace('intact', 'intacu'); };`;
+    const fault = `const { toString } = Buffer.prototype;
+      Buffer.prototype.toString = function (encoding, start, end) {
+        const text = toString.call(this, encoding, start, end);
+        return encoding === 'latin1' && end !== undefined ? text.replace('intact', 'intacu') : text;
+      };`;
     writeFileSync(join(directory, 'fault.cjs'), fault);
     const members = await startCluster(2, [], { NODE_OPTIONS: `--require ${join(directory, 'fault.cjs')}` });
     const cause = async () => {

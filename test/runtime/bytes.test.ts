@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
-import { beginningOf, copyOf } from '../../src/runtime/bytes.js';
+import { beginningOf, copyOf, readBinaryString, writeBinaryString } from '../../src/runtime/bytes.js';
 
 /** Returns the growth of the heap for each of 200 strings that stay in use. */
 function retainedBytes(make: (index: number) => string): number {
@@ -34,4 +34,22 @@ describe('A copy of a string', () => {
       const bytes = retainedBytes((index) => beginningOf(`${index}`.padEnd(10 * length, character), length));
       expect(bytes).to.be.below(1.5 * characterBytes * length);
     });
+});
+
+describe('A binary string', () => {
+  it('is written and read at any offset', () => {
+    fc.assert(
+      fc.property(fc.uint8Array({ maxLength: 100, size: 'max' }), fc.nat(9), (bytes, offset) => {
+        const text = String.fromCharCode(...bytes);
+        const target = Buffer.alloc(offset + bytes.length + 1);
+        const end = writeBinaryString(target, text, offset);
+        expect([...target]).to.deep.equal([...Buffer.alloc(offset), ...bytes, 0]);
+        expect(readBinaryString(target, offset, end)).to.equal(text);
+      }),
+    );
+  });
+
+  it('reports the room that it needs if the target is too short, so that lmdb can try a larger one', () => {
+    expect(writeBinaryString(Buffer.alloc(100), 'k'.repeat(200), 50)).to.equal(250);
+  });
 });
