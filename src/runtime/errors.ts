@@ -27,6 +27,13 @@ export const crashProcess = (error: unknown): void => {
 export const hasCode = (error: unknown, code: string): boolean =>
   error instanceof Error && 'code' in error && error.code === code;
 
+/**
+ * Whether there was no memory for a buffer. The text decides, because the error of V8 has no code, and an error that wraps another one keeps
+ * only its text. Newer versions of Node.js use the second text for `Buffer.allocUnsafe`.
+ */
+export const isAllocationFailure = (error: unknown): boolean =>
+  /allocation failed|Failed to allocate memory/.test(errorMessage(error));
+
 /** Node.js has no name for EDQUOT, and reports only its number: that of Linux, or that of macOS and BSD. */
 const isOverQuota = (error: unknown): boolean =>
   hasCode(error, 'EDQUOT') ||

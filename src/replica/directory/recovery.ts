@@ -1,6 +1,7 @@
 import { InvalidSnapshot, UnsupportedSnapshot } from '../../state/snapshot/format.js';
 import type { KeyValueStateMachine } from '../../state/machine.js';
 import type { Slot } from '../../replicated-log/ids.js';
+import { isAllocationFailure } from '../../runtime/errors.js';
 import type { Logger } from '../../runtime/logger.js';
 import type { Clock } from '../../runtime/clock.js';
 import { TableDamage } from '../../runtime/table.js';
@@ -135,7 +136,7 @@ async function findStateFile(options: LoadOptions): Promise<FoundStateFile> {
 /** A snapshot that counts as damaged is deleted, so a failure of the system, or of the state file that receives it, must not count. */
 const isUnrelatedToSnapshot = (error: Error): boolean =>
   [NoSpaceError, StorageFailure, TableDamage].some((kind) => error instanceof kind) ||
-  error.message.includes('allocation failed');
+  isAllocationFailure(error);
 
 /** Loads the newest snapshot or state file that is valid. */
 export async function loadNewestState(options: LoadOptions): Promise<LoadedState> {

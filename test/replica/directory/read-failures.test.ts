@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { constants } from 'node:buffer';
 import { loadNewestState } from '../../../src/replica/directory/recovery.js';
 import { silentLogger } from '../../../src/runtime/logger.js';
 import { seededRandom } from '../../../src/runtime/random.js';
@@ -53,4 +54,35 @@ describe('a start at which an operation of the disk fails', () => {
       }
     });
   }
+});
+
+describe('a start without enough memory', () => {
+  /** No machine has so many addresses. Node.js 20 rejects such a buffer before it allocates. */
+  const hugeBytes = 2 ** 52;
+  const allocations = {
+    'V8 allocates': () => Buffer.from(new ArrayBuffer(hugeBytes)),
+    'Node.js allocates': () =>
+      hugeBytes > constants.MAX_LENGTH
+        ? Buffer.from(new ArrayBuffer(hugeBytes))
+        : Buffer.allocUnsafe(hugeBytes),
+  };
+
+  for (const [name, allocate] of Object.entries(allocations))
+    it(`does not take a snapshot for damaged if ${name} in vain`, async () => {
+      const disk = new SimulatedDisk(seededRandom(1));
+      const pair = new PairedStates(disk);
+      pair.run(transaction(putting('key', 'value')));
+      await sources['a snapshot'](pair);
+      const snapshots = await SnapshotFiles.open(disk);
+      snapshots.read = async function* () {
+        yield await Promise.resolve().then(allocate);
+      };
+      const directory = { stateFiles: new StateFiles(disk, await disk.list()), snapshots };
+      const outcome = await loadNewestState({
+        directory,
+        state: pair.newState(),
+        logger: silentLogger,
+      }).catch((error: unknown) => error);
+      expect(outcome).to.be.instanceOf(RangeError);
+    });
 });
