@@ -1,9 +1,9 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { fileURLToPath } from 'node:url';
-import { setFlagsFromString } from 'node:v8';
 import { Script } from 'node:vm';
 import { crc32 } from 'node:zlib';
+import { setV8Flag } from './v8-flags.js';
 
 // Node.js 20 caches no compiled code, and compiling a bundle takes a third of a start. A bundle is a script in ASCII whose value is a `Program`.
 
@@ -30,10 +30,10 @@ function cachedCode(path: string, source: Buffer): Buffer | undefined {
 /** Compiles every function of a bundle, and stores the bytecode beside it. */
 export function writeCodeCache(path: string): void {
   const source = readFileSync(path);
-  setFlagsFromString('--no-lazy');
+  setV8Flag('--no-lazy');
   const script = new Script(source.toString('latin1'), { filename: path });
   // The cache records the flags, which must be those of the processes that load it.
-  setFlagsFromString('--lazy');
+  setV8Flag('--lazy');
   const code = script.createCachedData();
   const checksum = Buffer.alloc(checksumBytes);
   checksum.writeUInt32LE(checksumOf(source, code));

@@ -1,4 +1,4 @@
-import { setFlagsFromString } from 'node:v8';
+import { setV8Flag } from './v8-flags.js';
 
 const flags = [
   // A function is optimized after fewer calls.
@@ -18,5 +18,5 @@ const flags = [
 export function optimizeSooner(): void {
   if (!process.versions.node.startsWith('20.')) return;
   const given = process.execArgv.join(' ').replaceAll('_', '-');
-  for (const flag of flags) if (!given.includes(flag.replace(/^--(no-)?|=.*/g, ''))) setFlagsFromString(flag);
+  for (const flag of flags) if (!given.includes(flag.replace(/^--(no-)?|=.*/g, ''))) setV8Flag(flag);
 }

@@ -6,6 +6,7 @@
 import { spawn } from 'node:child_process';
 import { constants } from 'node:os';
 import { Worker } from 'node:worker_threads';
+import { isTestedLine } from './v8-flags.js';
 
 const terminationLimitMs = 5000;
 const exitLimitMs = 2000;
@@ -41,6 +42,8 @@ export function abandonWork(): void {
 /** Kills this process if it does not end soon after SIGTERM, or after it has begun to exit. */
 export function guardExit(): void {
   process.once('exit', watchExit);
+  // On other lines, only the SIGKILL of a service manager ends a blocked main thread.
+  if (!isTestedLine) return;
   try {
     watchSignal();
   } catch {

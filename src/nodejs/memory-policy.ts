@@ -8,13 +8,14 @@
  * | The young generation | stays at about 8 MiB | grows to V8's limit |
  * | Freed memory | returns to the system after each full collection | is kept for new buffers |
  */
-import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString, type HeapSpaceInfo } from 'node:v8';
+import { getHeapSpaceStatistics, getHeapStatistics, type HeapSpaceInfo } from 'node:v8';
 import { keepFreedMemory, returnFreedMemory } from './allocator.js';
 import { beginCollection } from './collector.js';
 import { LoadClassifier, loadSampler } from './load.js';
 import { memoryLimitBytes, usableHeapBytes } from './memory.js';
 import { freeMemoryAbove } from './memory-pressure.js';
 import { hasNodeFlag } from './process-defaults.js';
+import { isTestedLine, setV8Flag } from './v8-flags.js';
 import { freeYoungBuffers } from './young-buffers.js';
 
 const mebibyte = 2 ** 20;
@@ -54,7 +55,7 @@ function usedBytes(): number {
 
 class MemoryPolicy {
   readonly #managesOld = !hasNodeFlag(/--heap.growing.percent/);
-  readonly #managesYoung = !hasNodeFlag(/--(m(ax|in).)?semi.space|--optimize.for.size/);
+  readonly #managesYoung = isTestedLine && !hasNodeFlag(/--(m(ax|in).)?semi.space|--optimize.for.size/);
   readonly #sampleLoad = loadSampler();
   readonly #load = new LoadClassifier();
   #checksUntilTight = startingChecks;
@@ -66,7 +67,7 @@ class MemoryPolicy {
   #checksUntilCollected = 0;
 
   constructor(hasSmallHeap: boolean) {
-    if (this.#managesOld) setFlagsFromString(`--heap-growing-percent=${hasSmallHeap ? 100 : 300}`);
+    if (this.#managesOld) setV8Flag(`--heap-growing-percent=${hasSmallHeap ? 100 : 300}`);
   }
 
   get isCollecting(): boolean {
@@ -88,7 +89,7 @@ class MemoryPolicy {
     const factor = mayGrow ? relaxedGrowthFactor : tightFactor;
     if (!this.#managesYoung || factor === this.#youngGrowthFactor) return;
     this.#youngGrowthFactor = factor;
-    setFlagsFromString(`--semi-space-growth-factor=${factor}`);
+    setV8Flag(`--semi-space-growth-factor=${factor}`);
   }
 
   #collectIfDue(): void {

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { temporaryDirectory } from '../processes/temporary-directory.js';
+import { futureNodeFlags } from '../support/future-node.js';
 
 const library = new URL('../../src/nodejs/code-cache.js', import.meta.url).href;
 
@@ -45,6 +46,18 @@ describe('the code cache of a bundle', () => {
       }
       rmSync(`${path}.cache`);
       expect(await evaluate(outcome, path)).to.equal('[false,1]');
+    } finally {
+      await directory.remove();
+    }
+  });
+
+  it('is written and used on a future Node.js', async () => {
+    const directory = await temporaryDirectory();
+    try {
+      const path = join(directory.path, 'program.cjs');
+      writeFileSync(path, programOf(1));
+      await evaluate('cache.writeCodeCache(path)', path, ...futureNodeFlags);
+      expect(await evaluate(outcome, path, ...futureNodeFlags)).to.equal('[true,1]');
     } finally {
       await directory.remove();
     }

@@ -3,6 +3,7 @@ import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
+import { futureNodeFlags } from '../support/future-node.js';
 
 const source = (name: string) => import.meta.resolve(`../../src/${name}.js`);
 
@@ -101,6 +102,46 @@ describe('the memory of a server', function () {
     `;
     expect(await run(program, ['--heap-growing-percent=77', '--max-semi-space-size=32'])).to.equal(true);
     expect(await run(program), 'without flags').to.equal(false);
+  });
+
+  describe('on a future Node.js', () => {
+    it('shrinks by dead buffers after each burst', async () => {
+      const sizes = await run<number[]>(
+        `
+        const fill = () => Array.from({ length: 4096 }, () => Buffer.alloc(65536, 1)).filter((_, index) => index % 32 === 31);
+        manageMemory(50);
+        const sizes = [];
+        for (let burst = 0; burst < 3; burst += 1) {
+          globalThis.kept = fill();
+          await lightLoad(1000, () => mebibytes() < 160);
+          sizes.push(mebibytes());
+        }
+        console.log(JSON.stringify(sizes));
+      `,
+        [...futureNodeFlags, '--max-old-space-size=128'],
+      );
+      expect(Math.max(...sizes)).to.be.below(160);
+    });
+
+    it('is not collected again and again for a young generation that cannot be shrunk', async () => {
+      const collections = await run<number>(
+        `
+        const grow = () => Array.from({ length: 100_000 }, (_, index) => String(index).repeat(4).split('', 1));
+        for (let round = 0; round < 100 && youngMebibytes() < 30; round += 1) grow();
+        // Each collection begins with such a buffer.
+        let count = 0;
+        const { allocUnsafeSlow } = Buffer;
+        Buffer.allocUnsafeSlow = (bytes) => (bytes > 2 ** 26 && (count += 1), allocUnsafeSlow(bytes));
+        let check;
+        globalThis.setInterval = (callback) => ((check = callback), { unref() {} });
+        manageMemory();
+        for (let round = 0; round < 300; round += 1) await sleep(5, check());
+        console.log(String(count));
+      `,
+        [...futureNodeFlags, '--max-old-space-size=2048'],
+      );
+      expect(collections).to.be.below(5);
+    });
   });
 
   describe('with a state file', () => {

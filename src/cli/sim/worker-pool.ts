@@ -1,5 +1,6 @@
 import { fork, type ChildProcess } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
+import { isTestedLine } from '../../nodejs/v8-flags.js';
 import { seedReply, type SeedReply, type SeedRequest, type SeedRunner } from './request.js';
 
 const workerPath = fileURLToPath(new URL('./worker.js', import.meta.url));
@@ -55,7 +56,7 @@ export class SeedProcess implements SeedRunner {
     // Detached, so that Ctrl-C does not reach the worker and count as a crash.
     const worker = fork(path, {
       detached: true,
-      execArgv: workerFlags,
+      execArgv: isTestedLine ? workerFlags : [],
       stdio: ['ignore', printsTrace ? 'inherit' : 'ignore', 'pipe', 'ipc'],
     });
     this.#stderr = '';
