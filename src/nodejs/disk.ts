@@ -1,9 +1,10 @@
 import { constants, write as writeToDescriptor } from 'node:fs';
-import { open, readdir, rename, rm, statfs, type FileHandle } from 'node:fs/promises';
+import { open, readdir, rename, rm, type FileHandle } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isDiskFull } from '../runtime/errors.js';
 import { NoSpaceError, type Disk, type DiskFile } from '../storage/disk.js';
 import { whenDescriptorsAllow } from './descriptors.js';
+import { diskSpace } from './disk-space.js';
 import { loadProblem } from './lmdb/database.js';
 import { openLmdbTable } from './lmdb/table.js';
 
@@ -108,8 +109,8 @@ export function nodeDisk(directory: string, access = constants.O_RDWR): Disk {
     },
     syncDirectory: () => syncNodeDirectory(directory),
     freeBytes: () =>
-      statfs(directory).then(
-        ({ bavail, bsize }) => bavail * bsize,
+      diskSpace(directory).then(
+        ({ freeBytes }) => freeBytes,
         () => 0,
       ),
     ...(loadProblem() === undefined && {

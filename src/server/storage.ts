@@ -1,4 +1,4 @@
-import { statfs } from 'node:fs/promises';
+import { diskSpace } from '../nodejs/disk-space.js';
 import { defaultSessionParameters, type SessionParameters } from '../state/limits.js';
 import { latestVersion, stateVersionOf, type StateVersion } from '../state/versions.js';
 import { realClock } from '../nodejs/clock.js';
@@ -170,12 +170,12 @@ async function openLocked<Opened extends { readonly directory: DataDirectory }>(
 ) {
   const files = await ReplicaFiles.open(path, layout);
   try {
-    const { blocks, bsize } = await statfs(files.path);
+    const { sizeBytes } = await diskSpace(files.path);
     const opened = await open(files);
     if (layout === 'etcd') await recordForced(files.disk, isForced);
     const { clusterId, directoryId, stateFiles } = opened.directory;
     const diskBytes =
-      stateFiles.isSupported && blocks > 0 ? Math.min(blocks * bsize, Number.MAX_SAFE_INTEGER) : undefined;
+      stateFiles.isSupported && sizeBytes > 0 ? Math.min(sizeBytes, Number.MAX_SAFE_INTEGER) : undefined;
     return {
       ...opened,
       files,

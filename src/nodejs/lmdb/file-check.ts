@@ -1,9 +1,11 @@
 import { randomBytes } from 'node:crypto';
-import { existsSync, rmSync, statfsSync, writeFileSync } from 'node:fs';
+import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { isDiskFull } from '../../runtime/errors.js';
 import { TableDamage } from '../../runtime/table.js';
+import { whenDescriptorsAllow } from '../descriptors.js';
+import { diskSpace } from '../disk-space.js';
 
 /** An empty file with this suffix marks a table as damaged. */
 export const damagedSuffix = '.damaged';
@@ -48,9 +50,9 @@ export async function syncTableFile(path: string): Promise<void> {
 
 const leastFreeBytes = 1024 * 1024;
 
-export function isNearlyFull(path: string): boolean {
-  const { bavail, bsize } = statfsSync(dirname(path));
-  return bavail * bsize < leastFreeBytes;
+export async function isNearlyFull(path: string): Promise<boolean> {
+  const { freeBytes } = await diskSpace(dirname(path));
+  return freeBytes < leastFreeBytes;
 }
 
 /** The free space of a file system does not show a quota, so this tries a write. A start removes the file if it is left. */

@@ -9,12 +9,12 @@ const attempts = 4;
  */
 export async function withoutShortWrites(
   commit: () => Promise<WriterResponse>,
-  isDiskFull: () => boolean,
+  isDiskFull: () => boolean | Promise<boolean>,
 ): Promise<WriterResponse> {
   for (let attempt = 1; ; attempt += 1) {
     const failure = await commit();
     if (failure?.code !== constants.errno.EIO) return failure;
-    if (isDiskFull()) return { ...failure, code: constants.errno.ENOSPC };
+    if (await isDiskFull()) return { ...failure, code: constants.errno.ENOSPC };
     if (attempt === attempts) return failure;
   }
 }

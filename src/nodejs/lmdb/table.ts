@@ -243,7 +243,7 @@ class LmdbTable implements Table {
     const failure = await wrapErrors(what, () =>
       withoutShortWrites(
         () => this.#attempt(batch),
-        () => isNearlyFull(this.path) || isOverQuota(this.path),
+        async () => (await isNearlyFull(this.path)) || isOverQuota(this.path),
       ),
     );
     this.#writer.recycle(batch);
@@ -370,7 +370,7 @@ export async function openLmdbTable(
 ): Promise<Table> {
   const { create, readOnly, expectedBytes } = options;
   if (!create) await checkFile(path, readOnly);
-  else if (isNearlyFull(path)) throw new NoSpaceError(path);
+  else if (await isNearlyFull(path)) throw new NoSpaceError(path);
   if (!readOnly) await allocateLockFile(path);
   const size = create ? 0 : (await stat(path)).size;
   let mapping: Mapping | undefined;

@@ -1,5 +1,5 @@
-import { statfs } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { diskSpace } from '../../nodejs/disk-space.js';
 import type { CallObserver } from '../../grpc-server/call.js';
 import { silentLogger, type Logger } from '../../runtime/logger.js';
 import type { Given } from '../members.js';
@@ -81,11 +81,8 @@ export class Monitoring {
   async #measureDisk(): Promise<MetricSources['disk']> {
     const { dataDirectory } = this.options;
     if (dataDirectory === undefined) return undefined;
-    this.#diskSpace ??= statfs(dataDirectory)
-      .then(
-        ({ bsize, bavail, blocks }) => ({ freeBytes: bsize * bavail, sizeBytes: bsize * blocks }),
-        () => undefined,
-      )
+    this.#diskSpace ??= diskSpace(dataDirectory)
+      .catch(() => undefined)
       .finally(() => (this.#diskSpace = undefined));
     return Promise.race([this.#diskSpace, sleep(diskTimeoutMs, undefined, { ref: false })]);
   }

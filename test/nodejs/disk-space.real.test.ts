@@ -1,0 +1,56 @@
+import { expect } from 'chai';
+import { promises } from 'node:fs';
+import { diskSpace } from '../../src/nodejs/disk-space.js';
+import { nodeDisk } from '../../src/nodejs/disk.js';
+import { isNearlyFull } from '../../src/nodejs/lmdb/file-check.js';
+import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
+import { onPlatform } from '../support/platform.js';
+import { rejection } from '../support/rejection.js';
+import { withBuiltin } from '../support/replace-builtin.js';
+
+/** virtiofs reports the size of a transfer as `bsize`, and counts smaller blocks. */
+const virtiofs = { bsize: 2 ** 20, blocks: 1000, bavail: 10 };
+
+const withStatfs = <Result>(reported: object, act: () => Promise<Result>): Promise<Result> =>
+  withBuiltin(promises, 'statfs', () => Promise.resolve(reported), act);
+
+describe('the space of a disk', () => {
+  let directory: TemporaryDirectory;
+
+  beforeEach(async () => {
+    directory = await temporaryDirectory();
+  });
+  afterEach(() => directory.remove());
+
+  it('is counted in the unit that Node.js reports as frsize', async () => {
+    await withStatfs({ ...virtiofs, frsize: 512 }, async () => {
+      expect(await nodeDisk(directory.path).freeBytes!()).to.equal(5120);
+      expect(await isNearlyFull(`${directory.path}/table`)).to.equal(true);
+      expect(await diskSpace(directory.path)).to.deep.equal({ freeBytes: 5120, sizeBytes: 512_000 });
+    });
+  });
+
+  if (process.platform === 'linux') {
+    it('is counted in the unit of the C library if Node.js reports no frsize', async () => {
+      // On a local file system, the two sizes are equal.
+      const { bsize } = await promises.statfs(directory.path);
+      const freeBytes = await withStatfs(virtiofs, () => nodeDisk(directory.path).freeBytes!());
+      expect(freeBytes).to.equal(10 * bsize);
+    });
+  }
+
+  it('is counted in bsize on macOS, where that is the unit', async () => {
+    const space = await onPlatform('darwin', () => withStatfs(virtiofs, () => diskSpace(directory.path)));
+    expect(space.freeBytes).to.equal(10 * virtiofs.bsize);
+  });
+
+  it('is counted in bsize if the C library does not respond', async () => {
+    const space = await withStatfs(virtiofs, () => diskSpace(`${directory.path}/missing`));
+    expect(space.freeBytes).to.equal(10 * virtiofs.bsize);
+  });
+
+  it('is unknown for a missing directory', async () => {
+    const error = await rejection(diskSpace(`${directory.path}/missing`), Error);
+    expect(error).to.have.property('code', 'ENOENT');
+  });
+});
