@@ -2,6 +2,7 @@ import { isIP, type Socket } from 'node:net';
 import { connect, type TLSSocket } from 'node:tls';
 import { errorMessage } from '../runtime/errors.js';
 import type { CredentialFiles } from './credential-files.js';
+import { withoutFinalDot } from './host-name.js';
 import { peerRoleOf } from './peer-role.js';
 import { certificateProblem } from './verification.js';
 
@@ -28,12 +29,13 @@ export async function secureSocket(
   const { context, certificate, authorities } = await files.refresh();
   // A handshake on a closed socket would neither succeed nor fail.
   if (!socket.writable) throw new Error('TLS: the server closed the connection before the handshake');
+  const servername = withoutFinalDot(host);
   const secured = await handshake(
     connect({
       socket,
       secureContext: context,
       ALPNProtocols: ['h2'],
-      ...(isIP(host) === 0 && { servername: host }),
+      ...(isIP(servername) === 0 && { servername }),
       // `certificateProblem` decides.
       rejectUnauthorized: false,
       checkServerIdentity: () => undefined,

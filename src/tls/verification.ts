@@ -2,6 +2,7 @@ import { X509Certificate } from 'node:crypto';
 import { isIP } from 'node:net';
 import { checkServerIdentity, type TLSSocket } from 'node:tls';
 import { errorMessage } from '../runtime/errors.js';
+import { withoutFinalDot } from './host-name.js';
 import { alternativeNames, peerRoleOf } from './peer-role.js';
 import { explainRejection, quotedName, shortened, type Verification } from './rejection.js';
 
@@ -78,7 +79,7 @@ function nameProblem(certificate: X509Certificate, expected: Expectation): strin
       const hasHost = (host: string): boolean =>
         (isIP(host) === 0 ? certificate.checkHost(host, { subject: 'never' }) : certificate.checkIP(host)) !==
         undefined;
-      return hosts.length === 0 || hosts.some(hasHost)
+      return hosts.length === 0 || hosts.some((host) => hasHost(host) || hasHost(withoutFinalDot(host)))
         ? undefined
         : `has no allowed host name; its names: ${names()}`;
     }

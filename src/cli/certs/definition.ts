@@ -1,5 +1,6 @@
 import { Argument } from 'commander';
 import { isIP } from 'node:net';
+import { withoutFinalDot } from '../../tls/host-name.js';
 import { integer, jsonOption, valueOption } from '../flags.js';
 import type { CommandDefinition } from '../parser.js';
 
@@ -17,7 +18,7 @@ function parseNames(text: string): string[] {
 
 /** @throws RangeError */
 function parseHosts(text: string): string[] {
-  const hosts = text.split(',').map((host) => host.trim().toLowerCase());
+  const hosts = text.split(',').map((host) => withoutFinalDot(host.trim().toLowerCase()));
   const invalid = hosts.find(
     (host) => isIP(host) === 0 && !/^(\*\.)?[a-z0-9_-]+(\.[a-z0-9_-]+)*$/.test(host),
   );
