@@ -6,9 +6,9 @@ import {
   X509Certificate,
   type KeyObject,
 } from 'node:crypto';
-import { mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { mkdir, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { isIP } from 'node:net';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import {
   issueCertificate,
   type CertificateContent,
@@ -64,6 +64,7 @@ export async function issueCertificates(
   const { issuer, file } = await openAuthority(directory, names.includes('ca'));
   const issued = file === undefined ? [] : [file];
   for (const name of names.filter((name) => name !== 'ca')) {
+    await checkSpelling(directory, name);
     const named = hosts ?? (await previousHosts(directory, name));
     const content = { ...contentOf(name, named), ...validity(days, issuer) };
     issued.push(await writePair(directory, name, issueCertificate(content, issuer)));
@@ -92,6 +93,20 @@ async function checkReplaceable(directory: string, names: readonly string[]): Pr
         throw new AuthorityError(`${paths.key} has no certificate; remove it if it is not needed`);
     } else if (authorityKey === undefined || !existing.verify(authorityKey))
       throw new AuthorityError(`${paths.certificate} was not issued by the CA in this directory`);
+  }
+}
+
+/** On a file system that ignores case, as that of macOS, the name `CA` would replace the key of the authority. */
+async function checkSpelling(directory: string, name: string): Promise<void> {
+  const path = pathsOf(directory, name).certificate;
+  const existing = await stat(path, { bigint: true }).catch(() => undefined);
+  if (existing === undefined) return;
+  const file = basename(path);
+  for (const other of await readdir(directory)) {
+    if (other === file || other.toLowerCase() !== file.toLowerCase()) continue;
+    const { ino } = await stat(join(directory, other), { bigint: true });
+    if (ino === existing.ino)
+      throw new AuthorityError(`${path} is the same file as ${other}; choose another name`);
   }
 }
 

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { X509Certificate } from 'node:crypto';
-import { copyFile, mkdtemp, readFile, rm, stat, writeFile } from 'node:fs/promises';
+import { copyFile, link, mkdtemp, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { exitCodes } from '../../../src/cli/errors.js';
@@ -64,6 +64,23 @@ describe('synod certs', () => {
     await issue('--for', 'peer', '--hosts', '10.0.0.1');
     await issue();
     expect(await names()).to.deep.equal(['URI:synod://synod/peer', 'IP Address:10.0.0.1']);
+  });
+
+  it('writes a host name without its final dot, as clients compare it', async () => {
+    await issue('--hosts', 'db1.example.com.');
+    expect(alternativeNames(await certificate('server'))).to.deep.equal(['DNS:db1.example.com']);
+  });
+
+  it('keeps the key of the authority on a file system that ignores case', async () => {
+    await issue();
+    const key = await readFile(join(directory, 'ca.key'), 'utf8');
+    // Links give one file both names. On macOS, it already has them.
+    for (const type of ['crt', 'key'])
+      await link(join(directory, `ca.${type}`), join(directory, `CA.${type}`)).catch(() => undefined);
+    const { exitCode, stderr } = await run('--for', 'CA');
+    expect(exitCode).to.not.equal(exitCodes.done);
+    expect(stderr).to.include('CA.crt is the same file as ca.crt');
+    expect(await readFile(join(directory, 'CA.key'), 'utf8')).to.equal(key);
   });
 
   it('renews the authority for the same key, so that its certificates stay valid', async () => {
