@@ -1,17 +1,30 @@
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { libcFunction } from './libc.js';
 
 /** Assumed where the limit cannot be read: the usual default, to which Node.js adds what the system allows. */
 const usualLimit = 1024;
 
 /** The number of files and sockets that this process may have open. */
-export function descriptorLimit(): number {
+export const descriptorLimit = (): number => limitFromProc() ?? limitFromLibc() ?? usualLimit;
+
+function limitFromProc(): number | undefined {
   try {
     const limit = /^Max open files +(\d+)/m.exec(readFileSync('/proc/self/limits', 'utf8'))?.[1];
-    return limit === undefined ? usualLimit : Number(limit);
+    return limit === undefined ? undefined : Number(limit);
   } catch {
     // Only Linux has this file.
-    return usualLimit;
+    return undefined;
+  }
+}
+
+/** Unlike `getrlimit`, this call includes the limit `kern.maxfilesperproc` of macOS, which is usually the lower one. */
+function limitFromLibc(): number | undefined {
+  try {
+    return libcFunction('int getdtablesize(void)')();
+  } catch {
+    // This system has no binary of koffi.
+    return undefined;
   }
 }
 
