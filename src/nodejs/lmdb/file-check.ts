@@ -40,7 +40,7 @@ export async function checkFile(path: string, readOnly: boolean): Promise<void> 
 }
 
 export async function syncTableFile(path: string): Promise<void> {
-  const file = await open(path, 'r+');
+  const file = await whenDescriptorsAllow(() => open(path, 'r+'));
   try {
     await file.datasync();
   } finally {

@@ -275,6 +275,9 @@ class LmdbTable implements Table {
         throw new Error(`${failure.message}, but it took effect`);
       // The library has restored the meta page only in the page cache. The one on disk may refer to pages that a retry overwrites.
       await syncTableFile(this.path);
+    } else if (process.platform !== 'linux') {
+      // LMDB writes its meta page with O_DSYNC, which on macOS leaves it in the cache of the drive. The log may be truncated next.
+      await syncTableFile(this.path);
     }
     this.fileBytes = await extend(this.path, this.#statistics);
     return failure;
