@@ -1,12 +1,12 @@
 import { expect } from 'chai';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { startReplica, type Clerk, type RunningReplica, type StartReplicaOptions } from '../../src/index.js';
 import type { Random } from '../../src/runtime/random.js';
 import { peerAddressOf } from '../../src/server/addresses.js';
 import { untilAllServe } from '../support/all-serve.js';
 import { hangLimitMs } from '../support/run-settings.js';
+import { socketDirectory } from '../support/socket-directory.js';
 import { CountedClerk } from './counted-clerk.js';
 import type { Observed } from './report.js';
 import { diskOptions, readOptions } from './variant.js';
@@ -144,7 +144,7 @@ export abstract class KeyValueCluster implements Observed {
 export async function startCluster<Cluster extends KeyValueCluster>(
   make: (directory: string) => Cluster,
 ): Promise<Cluster> {
-  const cluster = make(await mkdtemp(join(tmpdir(), 'synod-cluster-')));
+  const cluster = make(await socketDirectory('synod-cluster-'));
   await cluster.startServers();
   await cluster.untilServing();
   return cluster;

@@ -1,6 +1,5 @@
 import type { Client, Interceptor, MethodDefinition, status } from '@grpc/grpc-js';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { GetRequest } from '../../../gen/synod/kv/v1/kv.js';
 import type { InjectFault } from '../../../src/grpc-server/call.js';
@@ -9,6 +8,7 @@ import { openChannel, unaryCall } from '../../../src/rpc/channel.js';
 import { serveUnary } from '../../../src/rpc/handlers.js';
 import { Server } from '../../../src/rpc/server.js';
 import { serveStream } from '../../support/serve-stream.js';
+import { socketDirectory } from '../../support/socket-directory.js';
 
 const toBytes = (text: string): Buffer => Buffer.from(GetRequest.encode({ key: text }).finish());
 const toText = (bytes: Buffer): string => GetRequest.decode(bytes).key;
@@ -58,7 +58,7 @@ export class EchoService {
   }
 
   static async start(injectFault?: InjectFault): Promise<EchoService> {
-    const service = new EchoService(await mkdtemp(join(tmpdir(), 'synod-echo-')), injectFault);
+    const service = new EchoService(await socketDirectory('synod-echo-'), injectFault);
     await service.#server.listen({ kind: 'unix', path: service.#socket });
     return service;
   }

@@ -1,5 +1,4 @@
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import {
   makeOmnipaxosPeer,
@@ -17,6 +16,7 @@ import { repetitions, type Observed } from '../report.js';
 import { StreamFaults } from '../stream-faults.js';
 import { diskOptions } from '../variant.js';
 import { eventually } from '../wait-until.js';
+import { socketDirectory } from '../../support/socket-directory.js';
 import { isLate } from './election-timeout.js';
 
 export interface OmnipaxosClusterOptions {
@@ -61,7 +61,7 @@ export class OmnipaxosCluster implements Observed {
 
   /** Listens on Unix sockets in a new directory, so that clusters cannot interfere. */
   static async start(options: OmnipaxosClusterOptions): Promise<OmnipaxosCluster> {
-    const cluster = new OmnipaxosCluster(await mkdtemp(join(tmpdir(), 'synod-omnipaxos-')), options);
+    const cluster = new OmnipaxosCluster(await socketDirectory('synod-omnipaxos-'), options);
     for (const server of cluster.servers) await cluster.#make(server);
     return cluster;
   }

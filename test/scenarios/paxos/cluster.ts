@@ -1,7 +1,6 @@
 import { InterceptingCall, type Interceptor } from '@grpc/grpc-js';
 import { expect } from 'chai';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { makePaxosPeer, type PaxosPeer, type RunningPaxosPeer } from '../../../src/index.js';
@@ -11,6 +10,7 @@ import { FaultModel } from '../fault-model.js';
 import { disturbedMs, type Observed } from '../report.js';
 import { diskOptions } from '../variant.js';
 import { eventually } from '../wait-until.js';
+import { socketDirectory } from '../../support/socket-directory.js';
 
 export interface PaxosClusterOptions {
   /** Number of peers, which are numbered from 0. */
@@ -48,7 +48,7 @@ export class PaxosCluster implements Observed {
 
   /** Listens on Unix sockets in a new directory, so that clusters cannot interfere. */
   static async start(options: PaxosClusterOptions): Promise<PaxosCluster> {
-    const cluster = new PaxosCluster(await mkdtemp(join(tmpdir(), 'synod-paxos-')), options);
+    const cluster = new PaxosCluster(await socketDirectory('synod-paxos-'), options);
     for (const index of options.made ?? cluster.indices) await cluster.make(index);
     return cluster;
   }

@@ -1,6 +1,5 @@
 import { expect } from 'chai';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import {
   startPrimaryBackup,
@@ -17,6 +16,7 @@ import { ownStream } from '../random-choices.js';
 import { ReceiverFaults } from '../receiver-faults.js';
 import type { Observed } from '../report.js';
 import { eventually } from '../wait-until.js';
+import { socketDirectory } from '../../support/socket-directory.js';
 import { WatchedViewService } from './service-watch.js';
 
 export interface PrimaryBackupClusterOptions {
@@ -70,7 +70,7 @@ export class PrimaryBackupCluster implements Observed {
 
   /** Starts the view service only. */
   static async start(options: PrimaryBackupClusterOptions): Promise<PrimaryBackupCluster> {
-    const directory = await mkdtemp(join(tmpdir(), 'synod-cluster-'));
+    const directory = await socketDirectory('synod-cluster-');
     const { deadPings = labDeadPings } = options;
     const viewService = await WatchedViewService.start(`unix:${join(directory, 'view.sock')}`, deadPings);
     return new PrimaryBackupCluster(directory, viewService, deadPings, options);

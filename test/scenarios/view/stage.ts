@@ -1,6 +1,5 @@
 import { expect } from 'chai';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { viewServiceIncarnation } from '../../../src/engines/primary-backup/ids.js';
 import { ViewServer } from '../../../src/engines/primary-backup/view-server.js';
@@ -11,6 +10,7 @@ import { defaultDeadPings, defaultPingIntervalMs } from '../../../src/server/def
 import { handlerHooks } from '../../../src/server/services/client-services.js';
 import { FakeClock } from '../../support/fake-clock.js';
 import type { Observed } from '../report.js';
+import { socketDirectory } from '../../support/socket-directory.js';
 import { ViewClerk, type PingForm, type PlainView } from './clerk.js';
 
 /**
@@ -41,7 +41,7 @@ export class ViewStage implements Observed {
   }
 
   static async start(form: PingForm): Promise<ViewStage> {
-    const stage = new ViewStage(await mkdtemp(join(tmpdir(), 'synod-views-')), form);
+    const stage = new ViewStage(await socketDirectory('synod-views-'), form);
     const views = new ViewServer({
       incarnation: viewServiceIncarnation('0'.repeat(32)),
       clock: stage.#clock,
