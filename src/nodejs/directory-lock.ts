@@ -7,6 +7,7 @@ import { holdAbstractName } from './abstract-socket.js';
 import { lacksDescriptors, whenDescriptorsAllow } from './descriptors.js';
 import { directoryMode, UnusableDirectory } from './directory.js';
 import { codeOf } from './disk.js';
+import { flock } from './flock.js';
 
 /** Another process, or this one, already holds the lock of the directory. */
 export class DirectoryInUse extends Error {
@@ -49,8 +50,8 @@ export async function lockDirectory(
   const isAllowed = shared === 'FUSE' && process.env[allowFuseVariable] === '1';
   if (shared !== undefined && !isAllowed) throw sharedDirectory(directory, shared);
   try {
-    const sockets = await whenDescriptorsAllow(() => takeLock(directory));
-    return { release: () => releaseAll(sockets) };
+    const parts = await whenDescriptorsAllow(() => takeLock(directory));
+    return { release: () => releaseAll(parts) };
   } catch (error) {
     if (error instanceof DirectoryInUse) throw error;
     throw new UnusableDirectory(directory, `cannot be locked: ${errorMessage(error)}`, error);
@@ -58,11 +59,12 @@ export async function lockDirectory(
 }
 
 /**
- * A weaker lock, which leaves no file and works on any file system. It excludes the processes of one network namespace of Linux.
+ * A weaker lock, which leaves no file and works on any file system. On Linux, it excludes the processes of one network namespace
+ * that have the same purpose. On macOS, it excludes all processes. Other systems have no such lock.
  * @throws DirectoryInUse
  */
 export async function lockLocally(directory: string, purpose: string): Promise<DirectoryLock | undefined> {
-  if (process.platform !== 'linux') return undefined;
+  if (process.platform !== 'linux') return holdFlock(directory, directory);
   return holdAbstractSocket(directory, `synod-${purpose}`);
 }
 
@@ -99,20 +101,23 @@ const sharedDirectory = (directory: string, fileSystem: string): UnusableDirecto
     undefined,
   );
 
-/** Returns the sockets that hold the lock. @throws DirectoryInUse */
+/** Returns the parts of the lock. @throws DirectoryInUse */
 async function takeLock(directory: string): Promise<readonly DirectoryLock[]> {
   await mkdir(join(directory, lockFolder), { recursive: true, mode: directoryMode });
   const { path: folder, close } = await shortPathTo(join(directory, lockFolder));
   const draft = join(folder, randomUUID());
-  const sockets: DirectoryLock[] = [];
+  const parts: DirectoryLock[] = [];
   try {
-    sockets.push(await listenAt(draft));
+    // On macOS, a socket also refuses connections while its backlog is full, so a stopped owner would seem to have ended.
+    const folderLock = await holdFlock(directory, join(directory, lockFolder));
+    if (folderLock !== undefined) parts.push(folderLock);
+    parts.push(await listenAt(draft));
     if (!(await becomeHighest(folder, draft))) throw new DirectoryInUse(directory);
     // Earlier versions hold only this socket. It keeps them out while this process runs, and this process while they run.
-    if (process.platform === 'linux') sockets.push(await holdAbstractSocket(directory, 'synod'));
-    return sockets;
+    if (process.platform === 'linux') parts.push(await holdAbstractSocket(directory, 'synod'));
+    return parts;
   } catch (error) {
-    await releaseAll(sockets);
+    await releaseAll(parts);
     throw error;
   } finally {
     await rm(draft, { force: true });
@@ -182,6 +187,15 @@ async function holdAbstractSocket(directory: string, name: string): Promise<Dire
   }
 }
 
+/** @throws DirectoryInUse */
+async function holdFlock(directory: string, path: string): Promise<DirectoryLock | undefined> {
+  try {
+    return await flock(path);
+  } catch (error) {
+    throw codeOf(error) === 'EAGAIN' ? new DirectoryInUse(directory) : error;
+  }
+}
+
 async function listenAt(path: string): Promise<DirectoryLock> {
   const server = createServer((socket) => socket.destroy());
   await new Promise<void>((resolve, reject) => {
@@ -193,8 +207,8 @@ async function listenAt(path: string): Promise<DirectoryLock> {
   return { release: () => new Promise((resolve) => server.close(() => resolve())) };
 }
 
-async function releaseAll(sockets: readonly DirectoryLock[]): Promise<void> {
-  await Promise.all(sockets.map((socket) => socket.release()));
+async function releaseAll(parts: readonly DirectoryLock[]): Promise<void> {
+  await Promise.all(parts.map((part) => part.release()));
 }
 
 /** Whether a process listens on a socket. An error that proves no end, such as a full backlog, counts as a listener. */

@@ -3,7 +3,7 @@ import { dirname, join, resolve } from 'node:path';
 import { errorMessage, isDiskFull } from '../runtime/errors.js';
 import type { Disk } from '../storage/disk.js';
 import { whenDescriptorsAllow } from './descriptors.js';
-import { codeOf, fileMode, nodeDisk, syncNodeDirectory } from './disk.js';
+import { codeOf, fileMode, finderFile, nodeDisk, syncNodeDirectory } from './disk.js';
 
 /** The data directory cannot be used. The message contains the reason and a remedy. */
 export class UnusableDirectory extends Error {
@@ -65,7 +65,8 @@ export async function excludeEtcd(memberDirectory: string): Promise<void> {
 
 /** Returns the sorted names in a directory. The root of a new volume counts as empty. */
 export async function directoryContent(path: string): Promise<string[]> {
-  return (await readdir(path)).filter((name) => !volumeFolders.has(name) && name !== etcdProbe).sort();
+  const names = await readdir(path);
+  return names.filter((name) => !volumeFolders.has(name) && name !== etcdProbe && name !== finderFile).sort();
 }
 
 /**

@@ -71,6 +71,9 @@ function fileOver(handle: FileHandle, path: string, usesDsync: boolean): DiskFil
 /** Mode of new files: only the user of the replica may read what clients store. */
 export const fileMode = 0o600;
 
+/** The Finder of macOS creates this file in folders that it shows. */
+export const finderFile = '.DS_Store';
+
 /** Makes creations, renames and removals of files in a directory durable. */
 export async function syncNodeDirectory(path: string): Promise<void> {
   const handle = await whenDescriptorsAllow(() => open(path, 'r'));
@@ -103,7 +106,7 @@ export function nodeDisk(directory: string, access = constants.O_RDWR): Disk {
     list: async () => {
       const entries = await whenDescriptorsAllow(() => readdir(directory, { withFileTypes: true }));
       return entries
-        .filter((entry) => entry.isFile())
+        .filter((entry) => entry.isFile() && entry.name !== finderFile)
         .map((entry) => entry.name)
         .sort();
     },
