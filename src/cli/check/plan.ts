@@ -1,4 +1,5 @@
 import { randomBytes, randomInt } from 'node:crypto';
+import type { Stats } from 'node:fs';
 import { access, constants, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { keyCountLimit } from '../../check/load/workload.js';
@@ -84,18 +85,20 @@ function tooManyCalls(durationMs: number, ratePerSecond: number): CommandFailure
 /** Checks an output file before a long run. @throws CommandFailure if it cannot be written */
 export async function requireWritable(flag: string, file: string | undefined): Promise<void> {
   if (file === undefined) return;
-  const directory = dirname(file);
+  const existing = await statusOf(file);
+  if (existing?.isDirectory()) throw wrongFile(flag, file, 'it is a directory');
+  // An existing file is written in place, so its directory may be read-only, as that of /dev/null is.
+  const path = existing === undefined ? dirname(file) : file;
+  if (existing === undefined && (await statusOf(path))?.isDirectory() === false)
+    throw wrongFile(flag, file, `${path} is not a directory`);
   try {
-    await access(directory, constants.W_OK);
+    await access(path, constants.W_OK);
   } catch (error) {
-    throw wrongFile(flag, file, `${directory}: ${describeSystemError(error)}`);
+    throw wrongFile(flag, file, `${path}: ${describeSystemError(error)}`);
   }
-  if (!(await isDirectory(directory))) throw wrongFile(flag, file, `${directory} is not a directory`);
-  if (await isDirectory(file)) throw wrongFile(flag, file, 'it is a directory');
 }
 
-const isDirectory = async (path: string): Promise<boolean> =>
-  (await stat(path).catch(() => undefined))?.isDirectory() ?? false;
+const statusOf = (path: string): Promise<Stats | undefined> => stat(path).catch(() => undefined);
 
 const wrongFile = (flag: string, file: string, why: string): CommandFailure =>
   wrongUsage(`${flag} ${file} cannot be written (${why}); choose a file in a writable directory`);

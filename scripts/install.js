@@ -1,0 +1,65 @@
+// Runs `npm ci` unless node_modules/ has all that package-lock.json lists for this machine. A timestamp would not show that npm has left
+// packages out, as it does under NODE_ENV=production and when the download of a native binary fails.
+import { existsSync } from 'node:fs';
+import { rm } from 'node:fs/promises';
+import { isSupported } from './check-node.cjs';
+import { readJson, run, updateCheckout } from './checkout.js';
+
+/** npm writes this file last. */
+const installedPath = 'node_modules/.package-lock.json';
+
+/** These flags override the user's settings, apart from those for the network. */
+const flags = [
+  '--ignore-scripts',
+  '--include=dev',
+  '--include=optional',
+  '--include=peer',
+  '--bin-links',
+  '--install-strategy=hoisted',
+  '--location=project',
+  '--no-global',
+  '--no-dry-run',
+  '--no-engine-strict',
+  '--package-lock',
+  '--no-package-lock-only',
+];
+
+function libcOfProcess() {
+  // The report would otherwise look up the name of each socket's address.
+  process.report.excludeNetwork = true;
+  return process.report.getReport().header.glibcVersionRuntime === undefined ? 'musl' : 'glibc';
+}
+
+const machine = { os: process.platform, cpu: process.arch, libc: libcOfProcess() };
+
+function isNeeded(entry) {
+  if (!entry.optional) return true;
+  // npm leaves out an optional package that does not support this Node.js.
+  if (entry.engines !== undefined && !isSupported) return false;
+  return Object.entries(machine).every(([property, value]) => entry[property]?.includes(value) ?? true);
+}
+
+function isInstalled(path, { version, bin = {} }) {
+  const commands = Object.keys(bin).map((name) => path.replace(/(.*node_modules).*/, `$1/.bin/${name}`));
+  return readJson(`${path}/package.json`)?.version === version && commands.every((file) => existsSync(file));
+}
+
+function missingPackages() {
+  const lock = readJson('package-lock.json');
+  if (lock === undefined) throw new Error('package-lock.json is missing or damaged');
+  return Object.entries(lock.packages)
+    .filter(([path, entry]) => path !== '' && isNeeded(entry) && !isInstalled(path, entry))
+    .map(([path]) => path);
+}
+
+async function install() {
+  console.error('installing the npm packages');
+  await rm(installedPath, { force: true });
+  // Variables in place of flags, because older versions of npm do not know these settings.
+  const variables = Object.entries(machine).map(([property, value]) => [`npm_config_${property}`, value]);
+  await run('npm', ['ci', ...flags], Object.fromEntries(variables));
+  const [missing] = missingPackages();
+  if (missing !== undefined) throw new Error(`npm did not install ${missing}; check the network, and try again`);
+}
+
+await updateCheckout(() => existsSync(installedPath) && missingPackages().length === 0, install);
