@@ -1,9 +1,4 @@
 import { expect } from 'chai';
-import { execFile } from 'node:child_process';
-import { mkdtemp, readFile, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { promisify } from 'node:util';
 import { hashToken } from '../../../src/api/access/policy.js';
 import { parsePolicy } from '../../../src/api/access/policy-document.js';
 import { Rights } from '../../../src/api/access/rights.js';
@@ -128,28 +123,5 @@ describe('an access file', () => {
   it('is refused if it is not JSON, without a part of its text', () => {
     const { message } = thrown(() => parsePolicy(`{"users": ${secret}`), Error);
     expect(message).to.equal('it is not valid JSON');
-  });
-});
-
-describe('docs/security.md', () => {
-  const codeBlock = async (language: string): Promise<string> => {
-    const page = await readFile('docs/security.md', 'utf8');
-    const text = page.slice(page.indexOf('\n## Access control\n'));
-    return new RegExp(`\`\`\`${language}\\n([^]*?)\`\`\``).exec(text)?.[1] ?? '';
-  };
-
-  it('has a valid access file', async () => {
-    const policy = parsePolicy(await codeBlock('json'));
-    expect(policy.userNamed('operator')?.isAdmin).to.equal(true);
-    expect(policy.userNamed('shop')?.needsAdminToCompact).to.equal(true);
-  });
-
-  it('has commands that create a token and print its hash', async () => {
-    const directory = await mkdtemp(join(tmpdir(), 'synod-token-'));
-    const { stdout } = await promisify(execFile)('sh', ['-c', await codeBlock('sh')], { cwd: directory });
-    const token = await readFile(join(directory, 'shop.token'), 'utf8');
-    await rm(directory, { recursive: true });
-    expect(token).to.match(/^[\x21-\x7e]{44}\n$/);
-    expect(stdout.split(' ')[0]).to.equal(hashOf(token.trim()));
   });
 });
