@@ -21,7 +21,8 @@ export async function buildPages(compile) {
   for (const folder of ['src/page/browser', 'src/diagram/browser']) {
     await compile(folder);
     for (const name of await readdir(folder))
-      if (/^[^.].*\.(css|svg|html)$/.test(name)) await copyFile(`${folder}/${name}`, `build/${folder}/${name}`);
+      if (/^[^.].*\.(css|svg|html)$/.test(name))
+        await copyFile(`${folder}/${name}`, `build/${folder}/${name}`);
   }
   for (const path of libraryFiles) await copyFile(`node_modules/${path}`, `${page}/${basename(path)}`);
   await copyFile('node_modules/uplot/dist/uPlot.esm.js', `${page}/uplot.mjs`);

@@ -23,7 +23,9 @@ const remove = (...paths) => Promise.all(paths.map((path) => rm(path, { recursiv
 const filesBelow = (folder) =>
   readdirSync(folder, { withFileTypes: true })
     .filter(({ name }) => !name.startsWith('.') && name !== 'fixtures' && name !== 'node_modules')
-    .flatMap((entry) => (entry.isDirectory() ? filesBelow(`${folder}/${entry.name}`) : `${folder}/${entry.name}`));
+    .flatMap((entry) =>
+      entry.isDirectory() ? filesBelow(`${folder}/${entry.name}`) : `${folder}/${entry.name}`,
+    );
 
 const settings = [
   ...readdirSync('.').filter((name) => /^(package|tsconfig).*\.json$/.test(name)),
@@ -47,6 +49,8 @@ const tests = {
   outputs: ['build/test', 'build/bench'],
   program: 'build/test/scenarios/durability/replica-main.js',
 };
+
+const requested = flags.tests ? [product, tests] : [product];
 
 function versionOf(path) {
   const found = statSync(path, { throwIfNoEntry: false });
@@ -102,7 +106,7 @@ async function finishProduct(work) {
 
 async function build() {
   if (!existsSync(compiler)) throw new Error('the build needs the devDependencies; run make');
-  const plans = new Map([product, tests].map((part) => [part, planOf(part)]));
+  const plans = new Map(requested.map((part) => [part, planOf(part)]));
   const productWork = plans.get(product).work;
   // The program of the tests has the product in its bundle, so it is outdated with the product.
   const parts = [...(productWork === 'none' ? [] : [product]), ...(flags.tests ? [tests] : [])];
@@ -110,7 +114,9 @@ async function build() {
   await remove(tests.stampPath, ...parts.map(({ stampPath }) => stampPath));
   await Promise.all(parts.map((part) => compile(part, plans.get(part).work)));
   await Promise.all(
-    parts.map((part) => (part === product ? finishProduct(productWork) : node('scripts/bundle.js', part.program))),
+    parts.map((part) =>
+      part === product ? finishProduct(productWork) : node('scripts/bundle.js', part.program),
+    ),
   );
   for (const part of parts) {
     const { versions, work, isClean = work === 'all' } = plans.get(part);
@@ -118,5 +124,4 @@ async function build() {
   }
 }
 
-const requested = flags.tests ? [product, tests] : [product];
 await updateCheckout(() => requested.every((part) => planOf(part).work === 'none'), build);

@@ -59,7 +59,8 @@ async function install() {
   const variables = Object.entries(machine).map(([property, value]) => [`npm_config_${property}`, value]);
   await run('npm', ['ci', ...flags], Object.fromEntries(variables));
   const [missing] = missingPackages();
-  if (missing !== undefined) throw new Error(`npm did not install ${missing}; check the network, and try again`);
+  if (missing !== undefined)
+    throw new Error(`npm did not install ${missing}; check the network, and try again`);
 }
 
 await updateCheckout(() => existsSync(installedPath) && missingPackages().length === 0, install);

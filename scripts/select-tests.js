@@ -23,7 +23,8 @@ const { values: flags, positionals } = parseArgs({
 });
 
 const wordsOf = (text) => text.match(/\S+/g) ?? [];
-const beginsWith = (prefixes) => (file) => wordsOf(prefixes).some((prefix) => file.startsWith(`test/${prefix}`));
+const beginsWith = (prefixes) => (file) =>
+  wordsOf(prefixes).some((prefix) => file.startsWith(`test/${prefix}`));
 
 /** The compiler ignores names that begin with a dot, such as those that macOS adds to an archive. */
 const allFiles = readdirSync('test', { recursive: true })

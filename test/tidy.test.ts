@@ -23,8 +23,8 @@ const textFiles = (folder: string, pattern: RegExp): string[] =>
     .map((path) => join(folder, path));
 
 const pages = ['README.md', 'CHANGELOG.md', ...textFiles('docs', /\.md$/)];
-const sources = ['src', 'test', 'bench', 'examples', 'proto/synod'].flatMap((folder) =>
-  textFiles(folder, /\.(tsx?|mjs|proto)$/),
+const sources = ['src', 'test', 'bench', 'examples', 'scripts', 'proto/synod'].flatMap((folder) =>
+  textFiles(folder, /\.(tsx?|[cm]?js|proto)$/),
 );
 
 /** The anchors that a page offers, as GitHub derives them from headings. */

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { execFile } from 'node:child_process';
-import { copyFile, rm, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { rm, symlink } from 'node:fs/promises';
+import { basename, dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { version } from '../../src/server/defaults.js';
 import { TestProcess } from '../support/process.js';
@@ -46,16 +46,15 @@ describe('the quick start', () => {
     expect(stdout.trim()).to.equal(version);
   });
 
-  it('builds once for commands that start together in a new checkout', async () => {
+  it('runs ./synod through a link, and with CDPATH set', async () => {
     const directory = await temporaryDirectory();
     try {
-      const command = join(directory.path, 'synod');
-      await copyFile('synod', command);
-      // The first mkdir fails in a second build.
-      const recipe = 'mkdir build && sleep 0.3 && mkdir -p build/src/cli && touch build/src/cli/main.js $@';
-      await writeFile(join(directory.path, 'Makefile'), `build: build/.built\nbuild/.built:\n\t${recipe}\n`);
-      const results = await Promise.allSettled([1, 2, 3].map(() => promisify(execFile)(command)));
-      expect(results.filter(({ status }) => status === 'rejected')).to.deep.equal([]);
+      await symlink(resolve('synod'), join(directory.path, 'link'));
+      const env = { PATH: process.env['PATH'], CDPATH: dirname(resolve('.')), FORCE_COLOR: '1' };
+      for (const command of [join(directory.path, 'link'), `${basename(resolve('.'))}/synod`]) {
+        const { stdout } = await promisify(execFile)(command, ['--version'], { cwd: '..', env });
+        expect(stdout.trim()).to.equal(version);
+      }
     } finally {
       await directory.remove();
     }

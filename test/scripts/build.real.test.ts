@@ -1,10 +1,20 @@
 import { expect } from 'chai';
-import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { join, resolve } from 'node:path';
 import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
 import { TestProcess } from '../support/process.js';
 
-const copied = 'Makefile synod LICENSE buf.yaml package.json package-lock.json tsconfig.json tsconfig.build.json';
+const copied =
+  'Makefile synod LICENSE buf.yaml package.json package-lock.json tsconfig.json tsconfig.build.json';
 const copiedFolders = 'scripts release src gen proto docs/reference';
 
 // Each test continues with the checkout of the one before, because a clean build takes seconds.
@@ -21,7 +31,8 @@ describe('the build of a checkout', () => {
 
   before(async () => {
     directory = await temporaryDirectory();
-    for (const name of `${copied} ${copiedFolders}`.split(' ')) cpSync(name, pathOf(name), { recursive: true });
+    for (const name of `${copied} ${copiedFolders}`.split(' '))
+      cpSync(name, pathOf(name), { recursive: true });
     symlinkSync(resolve('node_modules'), pathOf('node_modules'));
   });
   after(() => directory.remove());
@@ -54,7 +65,8 @@ describe('the build of a checkout', () => {
   it('leaves no output of a deleted file, and does not keep a failed build', async () => {
     rmSync(pathOf('src/added.ts'));
     writeFileSync(pathOf('src/broken.ts'), 'export {');
-    const failed = await new TestProcess(['make', 'build', 'TEST=any'], {}, { directory: directory.path }).exited;
+    const failed = await new TestProcess(['make', 'build', 'TEST=any'], {}, { directory: directory.path })
+      .exited;
     expect(failed.exit).to.equal(2);
     expect(failed.stderr).to.include('src/broken.ts');
     expect(existsSync(pathOf('build/src/added.js'))).to.equal(false);

@@ -32,7 +32,10 @@ describe('the selection of tests', () => {
 
   it('runs each file once in all parts and the targets beside them', async () => {
     const parts = /one of: ([a-z ]+)/.exec((await make('test-all PART=wrong')).stderr)![1]!.split(' ');
-    const lines = [...parts.map((part) => `test-all PART=${part}`), 'apps deploy-test compat test-bench test-machines'];
+    const lines = [
+      ...parts.map((part) => `test-all PART=${part}`),
+      'apps deploy-test compat test-bench test-machines',
+    ];
     const existing = readdirSync('test', { recursive: true, encoding: 'utf8' })
       .filter((path) => path.endsWith('.test.ts'))
       .map((path) => path.replace('.test.ts', ''));
