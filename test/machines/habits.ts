@@ -39,7 +39,10 @@ export const habits = {
   'few-descriptors': (machine) => void machine.wrappers.push(pathOf('prlimit'), '--nofile=256'),
   'no-ipv4': (machine) => enterNetwork(machine, withAddress('fd00::1/64 nodad')),
   'no-ipv6': (machine) =>
-    enterNetwork(machine, `echo 1 > /proc/sys/net/ipv6/conf/default/disable_ipv6\n${withAddress('10.0.0.1/24')}`),
+    enterNetwork(
+      machine,
+      `echo 1 > /proc/sys/net/ipv6/conf/default/disable_ipv6\n${withAddress('10.0.0.1/24')}`,
+    ),
   'ipv6-disabled': (machine) =>
     enterNetwork(machine, `echo 1 > /proc/sys/net/ipv6/conf/all/disable_ipv6\n${withAddress('10.0.0.1/24')}`),
   offline: (machine) => enterNetwork(machine, ''),
@@ -66,7 +69,13 @@ export const habits = {
     Object.assign(machine.variables, {
       ...{ TMPDIR: `${temporary}/`, TZ: 'Asia/Kathmandu', LANG: 'tr_TR.UTF-8', LC_ALL: 'tr_TR.UTF-8' },
       ...{ http_proxy: proxy, https_proxy: proxy, npm_config_noproxy: registry },
-      ...{ FORCE_COLOR: '1', CLICOLOR_FORCE: '1', COLUMNS: '60', CDPATH: `.:${machine.home}`, MAKEFLAGS: '-j8' },
+      ...{
+        FORCE_COLOR: '1',
+        CLICOLOR_FORCE: '1',
+        COLUMNS: '60',
+        CDPATH: `.:${machine.home}`,
+        MAKEFLAGS: '-j8',
+      },
       ...{ NODE_ENV: 'test', NODE_OPTIONS: '--max-old-space-size=8192 --enable-source-maps', CI: 'true' },
       ...{ ETCDCTL_API: '3', OTEL_SERVICE_NAME: 'shop', PORT: '3000', HOST: 'laptop', GOFLAGS: '-mod=mod' },
     });

@@ -59,8 +59,19 @@ export class Machine {
   constructor() {
     mkdirSync(this.bin);
     for (const name of ['node', 'npm', 'make']) this.link(name, pathOf(name));
-    const listed = execute('git', '-C', source, 'ls-files', '-z', '--cached', '--others', '--exclude-standard');
-    for (const path of ['.git', ...listed.split('\0')].filter((each) => each !== '' && existsSync(join(source, each))))
+    const listed = execute(
+      'git',
+      '-C',
+      source,
+      'ls-files',
+      '-z',
+      '--cached',
+      '--others',
+      '--exclude-standard',
+    );
+    for (const path of ['.git', ...listed.split('\0')].filter(
+      (each) => each !== '' && existsSync(join(source, each)),
+    ))
       cpSync(join(source, path), join(this.checkout, path), { recursive: true, verbatimSymlinks: true });
     handOver(this.home);
   }
@@ -89,11 +100,24 @@ export class Machine {
   /** Runs all later commands as root of new namespaces, which `setup` prepares. */
   async enter(namespaces: readonly string[], setup: string): Promise<void> {
     const holder = this.#spawn(
-      [pathOf('unshare'), '--map-root-user', ...namespaces, '/bin/sh', '-ec', `${setup}\necho ready\nread end`],
+      [
+        pathOf('unshare'),
+        '--map-root-user',
+        ...namespaces,
+        '/bin/sh',
+        '-ec',
+        `${setup}\necho ready\nread end`,
+      ],
       { PATH: process.env['PATH'] },
     );
     await holder.printed('stdout', /^ready$/m);
-    this.wrappers.push(pathOf('nsenter'), `--target=${holder.pid}`, '--user', '--preserve-credentials', ...namespaces);
+    this.wrappers.push(
+      pathOf('nsenter'),
+      `--target=${holder.pid}`,
+      '--user',
+      '--preserve-credentials',
+      ...namespaces,
+    );
   }
 
   /** Starts a line of the shell in the checkout, as a job with its own process group. */
@@ -110,7 +134,8 @@ export class Machine {
   }
 
   async remove(): Promise<void> {
-    for (const child of this.#processes.toReversed()) if (child.exit === undefined) child.killGroup('SIGKILL');
+    for (const child of this.#processes.toReversed())
+      if (child.exit === undefined) child.killGroup('SIGKILL');
     await Promise.all(this.#processes.map(({ exited }) => exited));
     // Replicas of a killed `dev` exit on their own, and may create files until then.
     rmSync(this.home, { recursive: true, maxRetries: 30, retryDelay: 100 });
@@ -118,7 +143,10 @@ export class Machine {
 
   #spawn(words: readonly string[], variables: NodeJS.ProcessEnv): TestProcess {
     const environment = { ...this.variables, ...variables };
-    const child = new TestProcess([...this.wrappers, ...words], environment, { directory: '/', ownGroup: true });
+    const child = new TestProcess([...this.wrappers, ...words], environment, {
+      directory: '/',
+      ownGroup: true,
+    });
     this.#processes.push(child);
     return child;
   }

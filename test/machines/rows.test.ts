@@ -50,7 +50,8 @@ describe('a fresh copy', () => {
 
     row('node-18.20.8', async (machine) => {
       await useNode(machine, '18.20.8');
-      for (const line of ['make test', 'make run', './synod version']) await expectRefusal(machine, line, '18.20.8');
+      for (const line of ['make test', 'make run', './synod version'])
+        await expectRefusal(machine, line, '18.20.8');
     });
 
     row('node-22.11.0', async (machine) => {
@@ -120,7 +121,14 @@ describe('a fresh copy', () => {
       });
 
     row('test-habits', async (machine) => {
-      const names = ['no-git', 'odd-path', 'few-descriptors', 'variables', 'npm-settings', 'no-tools'] as const;
+      const names = [
+        'no-git',
+        'odd-path',
+        'few-descriptors',
+        'variables',
+        'npm-settings',
+        'no-tools',
+      ] as const;
       for (const name of names) await habits[name](machine);
       await makeTest(machine);
     });

@@ -67,7 +67,11 @@ await clerk.close();
 `;
 
 /** One replica whose keys are in a state file, so that it needs all native addons. */
-export const serveLine = (synod: string, dataDirectory: string, [port, peerPort]: readonly number[]): string =>
+export const serveLine = (
+  synod: string,
+  dataDirectory: string,
+  [port, peerPort]: readonly number[],
+): string =>
   `exec ${synod} serve --id 1 --peers 1=localhost:${peerPort} --listen localhost:${port} --data-dir ${dataDirectory} ` +
   '--state-memory-bytes 1MiB';
 
@@ -75,9 +79,7 @@ export const serve = (machine: Machine, line: string): Promise<TestProcess> =>
   started(machine.start(line), /"event":"serving"/);
 
 export const stateFilesIn = (machine: Machine, dataDirectory: string): string[] =>
-  readdirSync(join(machine.checkout, dataDirectory)).filter((name) =>
-    /^state-\d+$/.test(name),
-  );
+  readdirSync(join(machine.checkout, dataDirectory)).filter((name) => /^state-\d+$/.test(name));
 
 /** `certs`, a server with TLS, the Clerk, a restart after `kill -9`, and a backup with its restore. */
 export async function serveWithTls(machine: Machine, node = 'node', synod = './synod'): Promise<void> {
@@ -102,7 +104,10 @@ export async function serveWithTls(machine: Machine, node = 'node', synod = './s
   expect(await outputOf(machine, `${synod} get greeting ${client}`)).to.equal('hello, world\n');
   await outputOf(machine, `${synod} snapshot save backup.synod ${client}`);
   await killAll(second);
-  await outputOf(machine, `${synod} snapshot restore backup.synod --data-dir data-restored --id 1 --peers 1=localhost:${ports[1]}`);
+  await outputOf(
+    machine,
+    `${synod} snapshot restore backup.synod --data-dir data-restored --id 1 --peers 1=localhost:${ports[1]}`,
+  );
   const restored = await serve(machine, line.replace('data-tls', 'data-restored'));
   expect(await outputOf(machine, `${synod} get long/39 ${client}`)).to.equal(`${'9'.repeat(500_000)}\n`);
   await killAll(restored);
