@@ -1,4 +1,8 @@
+// Usage: node release/archive.js [NODE_DIR]
 // Writes the archive, its unpacked tree and SHA256SUMS to build/release. docs/install.md describes the tree.
+//
+// Without NODE_DIR, the archive gets build/node and build/etcdctl. With it, only Node.js, npm and sh may be required, and Go is optional.
+// The archive is built in a scratch folder, so that a failure leaves the previous one.
 import {
   cpSync,
   existsSync,
@@ -6,43 +10,62 @@ import {
   readdirSync,
   readFileSync,
   renameSync,
+  rmdirSync,
   rmSync,
   writeFileSync,
 } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
-import { filesIn, licenseFilesIn, noticeOf, run } from './tools.js';
+import { extract } from 'tar';
+import { installDependencies } from './dependencies.js';
+import { pack, writeChecksums } from './pack.js';
+import { filesIn, jsonIn, licenseFilesIn, noticeOf, ReleaseError, run, succeeds } from './tools.js';
+import { checkUpstreamNode, copyUpstreamNode } from './upstream-node.js';
 
-const jsonIn = (path) => JSON.parse(readFileSync(path, 'utf8'));
+function exitOnReleaseError(action) {
+  try {
+    return action();
+  } catch (error) {
+    if (!(error instanceof ReleaseError)) throw error;
+    console.error(error.message);
+    process.exit(1);
+  }
+}
 
-const cpu = process.arch;
-/** As in the names of etcd's archives. */
+const nodeDir = process.argv[2];
+const upstreamNode = nodeDir ? exitOnReleaseError(() => checkUpstreamNode(nodeDir)) : undefined;
+const cpu = upstreamNode?.cpu ?? process.arch;
+/** As in Go, and in the names of etcd's archives. */
 const architecture = cpu === 'x64' ? 'amd64' : cpu;
 const output = resolve('build/release');
+const scratch = join(output, 'scratch');
 const release = `synod-${jsonIn('package.json').version}`;
 const name = `${release}-linux-${architecture}`;
-const tree = join(output, name);
+const tree = join(scratch, name);
 const synod = join(tree, 'lib/synod');
 
 const copy = (source, target) => cpSync(source, join(tree, target), { recursive: true });
+const remove = (path) => rmSync(path, { recursive: true, force: true });
 
-function addPackage() {
-  const packed = join(tree, `${release}.tgz`);
-  run('npm', ['pack', '--silent', '--ignore-scripts', '--pack-destination', tree]);
-  run('tar', ['--extract', '--no-same-owner', '--strip-components=1', '--file', packed], { cwd: synod });
-  rmSync(packed);
-  // A commit that changes no source does not cause a new build.
-  writeFileSync(join(synod, 'build/commit'), `${run('sh', ['release/commit.sh'])}\n`);
+function addNode() {
+  if (upstreamNode) copyUpstreamNode(upstreamNode, join(tree, 'lib/node'));
+  else copy('build/node', 'lib/node');
+  renameSync(join(tree, 'lib/node/LICENSES.txt'), join(tree, 'licenses/node.txt'));
 }
 
-function addDependencies() {
+/** Also replaces the manifest and the lock file with which the dependencies were installed. */
+function addPackage() {
+  run('npm', ['pack', '--silent', '--ignore-scripts', '--no-dry-run', '--pack-destination', scratch]);
+  const file = join(scratch, `${release}.tgz`);
+  extract({ file, cwd: synod, strip: 1, preserveOwner: false, strict: true, sync: true });
   copy('package-lock.json', 'lib/synod/package-lock.json');
-  run('npm', ['ci', '--omit=dev', '--ignore-scripts', '--no-bin-links', '--no-audit'], { cwd: synod });
-  // The native addons are optional packages, and npm succeeds even if it could not download them.
-  for (const [path, entry] of Object.entries(jsonIn('package-lock.json').packages)) {
-    const isNeeded = !entry.dev && entry.os?.includes('linux') && entry.cpu?.includes(cpu);
-    if (isNeeded && !entry.libc?.includes('musl') && !existsSync(join(synod, path)))
-      throw new Error(`npm did not install ${path}`);
-  }
+  // A commit that changes no source does not cause a new build.
+  writeFileSync(join(synod, 'build/commit'), `${run('/bin/sh', ['release/commit.sh'])}\n`);
+}
+
+function removeEmptyFolders(folder) {
+  for (const entry of readdirSync(folder, { withFileTypes: true }))
+    if (entry.isDirectory()) removeEmptyFolders(join(folder, entry.name));
+  if (readdirSync(folder).length === 0) rmdirSync(folder);
 }
 
 /** Removes source maps, TypeScript, and the addons for other systems or versions of Node.js. */
@@ -51,7 +74,7 @@ function removeUnusedFiles() {
   for (const path of filesIn(synod)) if (unused.test(relative(synod, path))) rmSync(path);
   // The top of the archive has the manual. The links of these copies would lead nowhere.
   for (const page of ['README.md', 'CHANGELOG.md', 'examples/README.md']) rmSync(join(synod, page));
-  run('find', [synod, '-type', 'd', '-empty', '-delete']);
+  removeEmptyFolders(synod);
 }
 
 /** The bytecode in the package fits only the Node.js that has built it. */
@@ -59,14 +82,35 @@ function replaceCodeCache() {
   // The cache records this path, so it is relative.
   const bundle = 'build/src/cli/main.bundle.cjs';
   const script = 'require("./build/src/nodejs/code-cache.js").writeCodeCache(process.argv[1])';
-  run(join(tree, 'lib/node/bin/node'), ['--eval', script, bundle], { cwd: synod, env: {} });
+  const node = join(tree, 'lib/node/bin/node');
+  const options = { cwd: synod, env: {} };
+  remove(join(synod, `${bundle}.cache`));
+  const isNative = process.platform === 'linux' && process.arch === cpu;
+  if (!isNative || !succeeds(node, ['--version'], options))
+    return console.error(
+      'The archive has no bytecode cache, because its Node.js does not run on this machine.',
+    );
+  run(node, ['--no-warnings', '--eval', script, bundle], options);
 }
 
-function addCommands() {
+function addLaunchers() {
   const launcher = readFileSync('release/launcher.sh', 'utf8');
   for (const [file, subcommand] of Object.entries({ synod: '', etcd: 'etcd', etcdutl: 'etcdutl' }))
     writeFileSync(join(tree, file), launcher.replace(/^subcommand=$/m, `$&${subcommand}`), { mode: 0o755 });
-  copy('build/etcdctl/etcdctl', 'etcdctl');
+}
+
+function copyEtcdctl(folder) {
+  copy(join(folder, 'etcdctl'), 'etcdctl');
+  copy(join(folder, 'LICENSES.txt'), 'licenses/etcdctl.txt');
+}
+
+function addEtcdctl() {
+  if (!upstreamNode) return copyEtcdctl('build/etcdctl');
+  // Unlike `go version`, this also fails if Go is too old for the module.
+  if (!succeeds('go', ['list', '-m'], { cwd: 'test/interop/etcd' }))
+    return console.error('The archive has no etcdctl, because Go is not installed or is too old.');
+  run(process.execPath, ['release/etcdctl.js', scratch, architecture]);
+  copyEtcdctl(scratch);
 }
 
 function dependencyNotice(path) {
@@ -76,14 +120,18 @@ function dependencyNotice(path) {
   return noticeOf(title, licenseFilesIn(folder));
 }
 
-function addLicenses() {
-  const installed = Object.keys(jsonIn(join(synod, 'node_modules/.package-lock.json')).packages);
-  writeFileSync(join(tree, 'licenses/npm-packages.txt'), installed.map(dependencyNotice).join(''));
-  renameSync(join(tree, 'lib/node/LICENSES.txt'), join(tree, 'licenses/node.txt'));
-  copy('build/etcdctl/LICENSES.txt', 'licenses/etcdctl.txt');
+function licensesReadme() {
+  let text = readFileSync('release/licenses/README.txt', 'utf8');
+  if (!existsSync(join(tree, 'etcdctl'))) text = text.replace(/^ +etcdctl\.txt .*\n/m, '');
+  if (!upstreamNode) text += readFileSync('release/licenses/conda-forge.txt', 'utf8');
+  return text;
+}
+
+function addLicenses(dependencies) {
+  writeFileSync(join(tree, 'licenses/npm-packages.txt'), dependencies.map(dependencyNotice).join(''));
   copy('build/src/cli/LICENSES.txt', 'licenses/bundle.txt');
   copy('build/src/page/browser/LICENSES.txt', 'licenses/web-page.txt');
-  copy('release/licenses/README.txt', 'licenses/README.txt');
+  writeFileSync(join(tree, 'licenses/README.txt'), licensesReadme());
 }
 
 /** The manual also links to source files, which the archive lacks. */
@@ -101,25 +149,32 @@ function removeDeadLinks() {
   }
 }
 
-function pack() {
-  // When root unpacks an archive, tar restores its owners and modes.
-  run('chmod', ['-R', 'u=rwX,go=rX,a-s', tree]);
-  const flags = ['--create', '--gzip', '--sort=name', '--owner=0', '--group=0', '--numeric-owner'];
-  run('tar', [...flags, '--file', `${name}.part`, name], { cwd: output });
-  renameSync(`${tree}.part`, `${tree}.tar.gz`);
-  writeFileSync(join(output, 'SHA256SUMS'), `${run('sha256sum', [`${name}.tar.gz`], { cwd: output })}\n`);
+/** Keeps the archive for the other processor, unless it is of another version. */
+function replacePreviousArchive() {
+  for (const entry of readdirSync(output))
+    if (entry.startsWith('synod-') && !entry.startsWith(`${release}-linux-`)) remove(join(output, entry));
+  remove(join(output, name));
+  for (const entry of [name, `${name}.tar.gz`]) renameSync(join(scratch, entry), join(output, entry));
+  writeChecksums(output);
 }
 
-rmSync(output, { recursive: true, force: true });
-for (const folder of [synod, join(tree, 'licenses')]) mkdirSync(folder, { recursive: true });
-for (const path of ['README.md', 'CHANGELOG.md', 'LICENSE', 'deploy', 'docs']) copy(path, path);
-copy('build/node', 'lib/node');
-addPackage();
-addDependencies();
-removeUnusedFiles();
-replaceCodeCache();
-addCommands();
-addLicenses();
-removeDeadLinks();
-pack();
-console.log(relative('.', `${tree}.tar.gz`));
+function build() {
+  remove(scratch);
+  for (const folder of [synod, join(tree, 'licenses')]) mkdirSync(folder, { recursive: true });
+  for (const path of ['README.md', 'CHANGELOG.md', 'LICENSE', 'deploy', 'docs']) copy(path, path);
+  addNode();
+  const dependencies = installDependencies(synod, cpu);
+  addPackage();
+  removeUnusedFiles();
+  replaceCodeCache();
+  addLaunchers();
+  addEtcdctl();
+  addLicenses(dependencies);
+  removeDeadLinks();
+  pack(tree);
+  replacePreviousArchive();
+  remove(scratch);
+}
+
+exitOnReleaseError(build);
+console.log(relative('.', join(output, `${name}.tar.gz`)));

@@ -1,11 +1,12 @@
-// Builds etcd's own etcdctl into build/etcdctl, with its licenses. It has the version with which Synod is tested.
+// Usage: node release/etcdctl.js [FOLDER GOARCH]
+// Builds etcd's own etcdctl for Linux, with its licenses. It has the version with which Synod is tested.
 import { writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { licenseFilesIn, noticeOf, run } from './tools.js';
 
-const folder = 'build/etcdctl';
+const [folder = 'build/etcdctl', architecture = ''] = process.argv.slice(2);
 const program = 'go.etcd.io/etcd/etcdctl/v3';
-const env = { ...process.env, CGO_ENABLED: '0' };
+const env = { ...process.env, CGO_ENABLED: '0', GOOS: 'linux', GOARCH: architecture };
 const go = (...words) => run('go', words, { cwd: 'test/interop/etcd', env });
 
 function moduleNotice(line) {

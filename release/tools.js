@@ -1,10 +1,19 @@
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
+
+/** A failure that the user can correct. Its message is one sentence, and is printed without a stack trace. */
+export class ReleaseError extends Error {}
+
+export const jsonIn = (path) => JSON.parse(readFileSync(path, 'utf8'));
 
 /** Returns the standard output of a program, and throws if the program fails. */
 export const run = (program, words, options = {}) =>
   execFileSync(program, words, { encoding: 'utf8', stdio: ['ignore', 'pipe', 'inherit'], ...options }).trim();
+
+/** Returns false if the program fails, is not installed, or cannot run on this machine. */
+export const succeeds = (program, words, options = {}) =>
+  spawnSync(program, words, { stdio: 'ignore', ...options }).status === 0;
 
 export const filesIn = (folder) =>
   readdirSync(folder, { recursive: true, withFileTypes: true })

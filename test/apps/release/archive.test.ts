@@ -1,18 +1,11 @@
 import { expect } from 'chai';
-import { execFileSync, spawnSync } from 'node:child_process';
+import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { version } from '../../../src/server/defaults.js';
-import { linesIn } from '../../linux/docs/pages.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../../processes/temporary-directory.js';
-import { hangLimitMs } from '../../support/run-settings.js';
+import { guide, runOnNewMachine, serving } from './new-machine.js';
 import { tree } from './tree.js';
-
-const guide = (heading: string): string[] => linesIn('docs/install.md', heading);
-
-/** Starts a member in the background, and waits until it serves. Fails if it exits. */
-const serving = (command: string): string =>
-  `${command} &> started & until grep -qs '"event":"serving"' started; do kill -0 $!; sleep 0.1; done`;
 
 describe('the archive of a release', () => {
   let directory: TemporaryDirectory;
@@ -21,30 +14,7 @@ describe('the archive of a release', () => {
   });
   afterEach(() => directory.remove());
 
-  /** Runs a script with its own network, processes, /opt and /usr/local/bin, where `node` fails. Returns its standard output. */
-  function onNewMachine(...lines: string[]): string {
-    const script = [
-      'ip link set lo up',
-      'for folder in /opt /usr/local/bin; do mount -t tmpfs tmpfs $folder; done',
-      'ln -s /bin/false /usr/local/bin/node',
-      ...lines,
-    ].join('\n');
-    const words = ['-rmnp', '--kill-child', '--mount-proc', 'bash', '--norc', '-ec', script];
-    const { status, stdout, stderr } = spawnSync('unshare', words, {
-      cwd: directory.path,
-      env: {
-        PATH: '/usr/local/bin:/usr/sbin:/usr/bin',
-        tree,
-        ETCDCTL_COMMAND_TIMEOUT: '1m',
-        ETCDCTL_DIAL_TIMEOUT: '1m',
-      },
-      encoding: 'utf8',
-      timeout: hangLimitMs,
-      killSignal: 'SIGKILL',
-    });
-    expect(status, stdout + stderr).to.equal(0);
-    return stdout;
-  }
+  const onNewMachine = (...lines: string[]): string => runOnNewMachine(directory.path, tree, lines);
 
   it('installs, serves and uninstalls as docs/install.md describes', () => {
     const [start, ...calls] = guide('Try it');

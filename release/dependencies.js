@@ -1,0 +1,47 @@
+// Installs the dependencies of Synod for the processor of the archive, which need not be that of this machine.
+//
+// npm 9.2 has no --cpu, --os or --libc, and settings of the user can override --omit=dev. So npm gets a manifest and a lock file that
+// leave it no choice: they have no development dependencies, and each native addon fits either every machine or none.
+import { existsSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { jsonIn, ReleaseError, run } from './tools.js';
+
+/** These flags override the settings with which npm would install nothing, or install it elsewhere. */
+const flags = [
+  '--include=optional',
+  '--install-strategy=hoisted',
+  '--location=project',
+  '--no-global',
+  '--no-dry-run',
+  '--package-lock',
+  '--no-package-lock-only',
+];
+
+function fits(entry, platform) {
+  const allows = ([field, value]) => entry[field]?.includes(value) ?? true;
+  return Object.entries(platform).every(allows);
+}
+
+function entryFor(entry, platform) {
+  if (!fits(entry, platform)) return { ...entry, os: ['none'] };
+  return { ...entry, os: undefined, cpu: undefined, libc: undefined, devDependencies: undefined };
+}
+
+/** Writes package.json, package-lock.json and node_modules to the folder. Returns the paths of the packages within it. */
+export function installDependencies(folder, cpu) {
+  const platform = { os: 'linux', cpu, libc: 'glibc' };
+  const write = (name, value) => writeFileSync(join(folder, name), JSON.stringify(value));
+  const lock = jsonIn('package-lock.json');
+  const entries = Object.entries(lock.packages).filter(([, entry]) => !entry.dev);
+  const packages = Object.fromEntries(entries.map(([path, entry]) => [path, entryFor(entry, platform)]));
+  write('package-lock.json', { ...lock, packages });
+  write('package.json', { ...jsonIn('package.json'), devDependencies: undefined });
+  run('npm', ['ci', ...flags, '--ignore-scripts', '--no-bin-links', '--no-audit'], { cwd: folder });
+
+  // The native addons are optional packages, and npm succeeds even if it could not download them.
+  const paths = entries.filter(([path, entry]) => path !== '' && fits(entry, platform)).map(([path]) => path);
+  const missing = paths.find((path) => !existsSync(join(folder, path, 'package.json')));
+  if (missing !== undefined)
+    throw new ReleaseError(`npm did not install ${missing}, which the archive needs.`);
+  return paths;
+}
