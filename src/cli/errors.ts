@@ -1,7 +1,7 @@
 import { constants } from 'node:os';
 import { CommanderError } from 'commander';
 import type { EndpointFailure } from '../client/errors.js';
-import { errorMessage, Interruption, isDiskFull, needsNewerNode } from '../runtime/errors.js';
+import { errorMessage, Interruption, isDiskFull } from '../runtime/errors.js';
 import { oneLine } from '../runtime/printable.js';
 import { withoutSecrets } from '../runtime/secrets.js';
 
@@ -117,7 +117,6 @@ export function toCommandFailure(error: unknown): CommandFailure {
   if (error instanceof Interruption)
     return new CommandFailure({ kind: 'interrupted', message: error.message });
   if (isNoSpace(error)) return storageFailure(`${oneLine(errorMessage(error))}. ${diskFullRemedy}`);
-  if (needsNewerNode(error)) return new CommandFailure({ kind: 'internal', message: errorMessage(error) });
   if (error instanceof CommanderError) {
     const message = oneLine(error.message).replace(/^error: /, '');
     // The value can be a secret, as with etcdctl's --password.

@@ -2,8 +2,8 @@ import { getSystemErrorMap } from 'node:util';
 
 export function errorMessage(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
-  if (needsNewerNode(error))
-    return `Node.js ${process.versions.node} is not supported; use 20.19 or later in the line 20, or 22.12 or later`;
+  if (hasCode(error, 'ERR_REQUIRE_ESM'))
+    return `Node.js ${process.versions.node} is not supported; use 22.12 or later, or 20.19 or a later 20.x`;
   return isOverQuota(error) ? error.message.replace(/^[^,]*/, 'EDQUOT: disk quota exceeded') : error.message;
 }
 
@@ -28,9 +28,6 @@ export const crashProcess = (error: unknown): void => {
 /** Whether this is an error of the operating system with a code such as `ENOENT`. */
 export const hasCode = (error: unknown, code: string): boolean =>
   error instanceof Error && 'code' in error && error.code === code;
-
-/** Whether a library could not be loaded because this Node.js cannot `require` an ES module. Most commands need no such library. */
-export const needsNewerNode = (error: unknown): boolean => hasCode(error, 'ERR_REQUIRE_ESM');
 
 /**
  * Whether there was no memory for a buffer. The text decides, because the error of V8 has no code, and an error that wraps another one keeps

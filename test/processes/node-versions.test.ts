@@ -41,12 +41,9 @@ describe('the command on a version of Node.js outside the tested ones', () => {
     expect((await new TestProcess(words, environment).exited).exit).to.equal(0);
   });
 
-  it('names the supported versions if an old one cannot load a library', async () => {
+  it('issues certificates on an old one, which cannot require an ES module', async () => {
     const environment = { NODE_OPTIONS: '--no-experimental-require-module' };
     const { exit, stderr } = await runCommand(['certs', join(directory.path, 'tls')], { environment });
-    expect([exit, stderr]).to.deep.equal([
-      70,
-      `synod: Node.js ${process.versions.node} is not supported; use 20.19 or later in the line 20, or 22.12 or later\n`,
-    ]);
+    expect([exit, stderr]).to.deep.equal([0, '']);
   });
 });
