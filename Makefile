@@ -284,6 +284,7 @@ lint-patterns: dependencies
 
 lint: lint-parts typecheck lint-patterns ## check types, style, regular expressions, layers and the compatibility of proto/
 	$(BIN)/oxlint src test bench
+	$(BIN)/oxlint --config scripts/oxlintrc.json scripts release
 	$(BIN)/buf lint
 	$(BIN)/buf format --diff --exit-code --path proto/synod
 	@rm -rf build/gen-fresh && $(BIN)/buf generate -o build/gen-fresh && \

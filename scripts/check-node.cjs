@@ -10,7 +10,7 @@ if (require.main === module && !isSupported) {
   var canLoad = typeof require('zlib').crc32 === 'function';
   var continues = canLoad && process.argv[2] !== '--required';
   console.error(
-    'Synod needs Node.js 20.19 or a later 20.x, or 22.12 or later, and this is ' +
+    'Synod needs Node.js 22.12 or later, or 20.19 or a later 20.x, and this is ' +
       process.versions.node +
       (continues ? ', so some commands will fail.' : '.'),
   );

@@ -152,7 +152,7 @@ export class Machine {
   }
 }
 
-const wanted = process.env['SYNOD_ROWS']?.match(/\S+/g) ?? [];
+const wanted: string[] = process.env['SYNOD_ROWS']?.match(/\S+/g) ?? [];
 const defined = new Set<string>();
 
 /** Defines a test on a new machine, unless `ROWS` names only others. */
@@ -164,6 +164,10 @@ export function row(name: string, act: (machine: Machine) => Promise<void>): voi
     const machine = new Machine();
     try {
       await act(machine);
+    } catch (error) {
+      // The full report comes last, and an interrupted run has none.
+      console.log(`FAILED ${name}: ${String(error).slice(-3000)}`);
+      throw error;
     } finally {
       await machine.remove();
     }

@@ -6,7 +6,7 @@ import { armRows } from './arm64.js';
 import { habits } from './habits.js';
 import { expectKnownRows, row, type Machine } from './machine.js';
 import { debian13, upstreamNode } from './programs.js';
-import { makeRunSurvivesKill, makeTest, shortForm, startLimitMs } from './session.js';
+import { makeTest, shortForm, startLimitMs } from './session.js';
 
 async function useNode(machine: Machine, version: string): Promise<void> {
   machine.link('node', join(machine.add(upstreamNode(version)), 'bin/node'));
@@ -43,7 +43,7 @@ describe('a fresh copy', () => {
       expect(exit).to.equal(2);
       expect(stdout).to.equal('');
       expect(stderr.replace(/^make: .*\n/m, '')).to.equal(
-        `Synod needs Node.js 20.19 or a later 20.x, or 22.12 or later, and this is ${version}.\n`,
+        `Synod needs Node.js 22.12 or later, or 20.19 or a later 20.x, and this is ${version}.\n`,
       );
       expect(existsSync(join(machine.checkout, 'node_modules'))).to.equal(false);
     }
@@ -57,7 +57,7 @@ describe('a fresh copy', () => {
     row('node-22.11.0', async (machine) => {
       await useNode(machine, '22.11.0');
       await expectRefusal(machine, 'make test', '22.11.0');
-      await makeRunSurvivesKill(machine);
+      await shortForm(machine);
       // npm has left out the tools that do not support the old version.
       await useNode(machine, '22.12.0');
       await machine.run('make test TEST=tidy');

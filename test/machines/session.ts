@@ -43,7 +43,7 @@ export async function outputOf(machine: Machine, line: string): Promise<string> 
   return stdout;
 }
 
-export async function makeRunSurvivesKill(machine: Machine): Promise<void> {
+async function makeRunSurvivesKill(machine: Machine): Promise<void> {
   const ports = await freePorts(3);
   const endpoints = ports.map((port) => `127.0.0.1:${port}`);
   const client = `--endpoints ${endpoints.join()} --timeout 2m`;
