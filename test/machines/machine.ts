@@ -133,10 +133,14 @@ export class Machine {
     return result;
   }
 
-  async remove(): Promise<void> {
-    for (const child of this.#processes.toReversed())
-      if (child.exit === undefined) child.killGroup('SIGKILL');
-    await Promise.all(this.#processes.map(({ exited }) => exited));
+  remove(): void {
+    for (const child of this.#processes.toReversed()) {
+      try {
+        if (child.exit === undefined) child.killGroup('SIGKILL');
+      } catch {
+        // The group has just ended.
+      }
+    }
     // Replicas of a killed `dev` exit on their own, and may create files until then.
     rmSync(this.home, { recursive: true, maxRetries: 30, retryDelay: 100 });
   }
@@ -162,6 +166,10 @@ export function row(name: string, act: (machine: Machine) => Promise<void>): voi
   it(name, async function () {
     this.timeout(60 * 60_000);
     const machine = new Machine();
+    const remove = () => machine.remove();
+    // The jobs of a machine have their own process groups, so Ctrl-C does not reach them.
+    const interrupt = () => process.exit(130);
+    process.once('exit', remove).once('SIGINT', interrupt);
     try {
       await act(machine);
     } catch (error) {
@@ -169,7 +177,8 @@ export function row(name: string, act: (machine: Machine) => Promise<void>): voi
       console.log(`FAILED ${name}: ${String(error).slice(-3000)}`);
       throw error;
     } finally {
-      await machine.remove();
+      process.off('exit', remove).off('SIGINT', interrupt);
+      remove();
     }
   });
 }
