@@ -1,6 +1,7 @@
 import {
   Compare_CompareResult as CompareResult,
   Compare_CompareTarget as CompareTarget,
+  type Compare,
   type RequestOp,
   type TxnRequest,
 } from '../../../gen/etcdserverpb/rpc.js';
@@ -19,8 +20,10 @@ export interface ClaimChange {
   readonly key: string;
   /** The change requires the key that was created then; 0 requires that none exists. */
   readonly createRevision?: number;
-  /** Without it, the key is deleted. */
-  readonly put?: { readonly value: string; readonly lease: bigint };
+  /** Instead of `createRevision`: the change requires that the key was last written then. */
+  readonly modRevision?: number;
+  /** Without it, the key is deleted. Without a value, the key keeps the one that it has. */
+  readonly put?: { readonly value: string | undefined; readonly lease: bigint };
 }
 
 export interface Changed {
@@ -33,24 +36,38 @@ export interface Found {
   readonly version: Version | undefined;
 }
 
-function requestOf({ key: text, createRevision, put }: ClaimChange): TxnRequest {
+function conditionOf({
+  createRevision,
+  modRevision,
+}: ClaimChange): Pick<Compare, 'target' | 'targetUnion'> | undefined {
+  if (modRevision !== undefined)
+    return { target: CompareTarget.MOD, targetUnion: { $case: 'modRevision', value: BigInt(modRevision) } };
+  if (createRevision === undefined) return undefined;
+  return {
+    target: CompareTarget.CREATE,
+    targetUnion: { $case: 'createRevision', value: BigInt(createRevision) },
+  };
+}
+
+function requestOf(change: ClaimChange): TxnRequest {
+  const { key: text, put } = change;
   const [key, rangeEnd] = [fromBinaryString(text), Buffer.alloc(0)];
   const request: RequestOp['request'] = put
     ? {
         $case: 'requestPut',
         value: {
           key,
-          value: fromBinaryString(put.value),
+          value: fromBinaryString(put.value ?? ''),
           lease: put.lease,
           prevKv: false,
-          ignoreValue: false,
+          ignoreValue: put.value === undefined,
           ignoreLease: false,
         },
       }
     : { $case: 'requestDeleteRange', value: { key, rangeEnd, prevKv: false } };
-  const targetUnion = { $case: 'createRevision', value: BigInt(createRevision ?? 0) } as const;
-  const compare = { key, rangeEnd, result: CompareResult.EQUAL, target: CompareTarget.CREATE, targetUnion };
-  return { compare: createRevision === undefined ? [] : [compare], success: [{ request }], failure: [] };
+  const condition = conditionOf(change);
+  const compare = condition ? [{ key, rangeEnd, result: CompareResult.EQUAL, ...condition }] : [];
+  return { compare, success: [{ request }], failure: [] };
 }
 
 /** Reads and writes the keys of locks and elections. */
