@@ -15,9 +15,9 @@ import { readDuringWrite } from './grpc-session.js';
  */
 export const connectionLimits = {
   attemptMs,
-  /** Time until the first attempt to connect fails. */
+  /** Time until the first attempt to connect fails. Each failure doubles it up to 2 s, because the peer may only be far away. */
   connectMs: 500,
-  /** The same after such a failure, because the peer may only be far away. */
+  /** The same for a caller that must reach a distant peer with its first attempt. */
   farConnectMs: 1000,
   /** Interval of the pings of grpc-js while a call is running, which a peer answers even if it has nothing to send. */
   pingMs: 250,
@@ -42,6 +42,8 @@ export class CredentialsWithinLimits extends ChannelCredentials {
   connectMs: number = connectionLimits.connectMs;
   /** Outlives the connections of the channel. */
   readonly #patience = new Patience(performance);
+  /** Whether the last connection has ended without any response. */
+  #wasSilent = false;
 
   constructor(
     readonly address: Address,
@@ -91,7 +93,7 @@ export class CredentialsWithinLimits extends ChannelCredentials {
       this.connectMs = connectionLimits.connectMs;
       return socket;
     } catch (error) {
-      if (error instanceof ConnectTimeout) this.connectMs = connectionLimits.farConnectMs;
+      if (error instanceof ConnectTimeout) this.connectMs = Math.min(2 * this.connectMs, patienceLimitMs);
       throw error;
     }
   }
@@ -99,9 +101,16 @@ export class CredentialsWithinLimits extends ChannelCredentials {
   async #prepare(socket: Socket): Promise<Socket> {
     const { address, tls } = this;
     this.onSocket?.(socket);
-    if (this.detectsSilence) endWhenSilent(socket, this.#patience);
+    if (this.detectsSilence) this.#endWhenSilent(socket);
     if (tls === undefined) return socket;
     return secureSocket(socket, address.kind === 'tcp' ? address.host : 'localhost', tls);
+  }
+
+  #endWhenSilent(socket: Socket): void {
+    const opening = { connectMs: this.dialer.lastConnectMs, followsSilence: this.#wasSilent };
+    const detector = new SilenceDetector(this.#patience, performance, opening);
+    socket.once('close', () => (this.#wasSilent = !detector.hasResponse));
+    endWhenSilent(socket, detector);
   }
 }
 
@@ -111,20 +120,38 @@ const noTraffic: Traffic = { bytesRead: 0, bytesWritten: 0 };
 
 export const silenceCheckMs = connectionLimits.silenceMs / 5;
 
+/** What is known about the distance of the peer when a connection opens. */
+interface Opening {
+  /** The time that it took to connect. */
+  readonly connectMs: number;
+  /** The previous connection got no response at all. The peer may be far away behind a proxy, which accepts connections at once. */
+  readonly followsSilence: boolean;
+}
+
 /**
  * Detects a connection on which nothing arrives after something was sent. Counts checks instead of time, because a process that
- * was suspended has not yet read what arrived meanwhile. Late responses and late checks extend the limit.
+ * was suspended has not yet read what arrived meanwhile. Late responses, late checks and a long round trip extend the limit.
  */
 export class SilenceDetector {
   #answered: Traffic = noTraffic;
   #silentChecks = 0;
   #checkedMs: number;
+  /** The shorter of the times to connect and to get the first response, because a stall can lengthen either. */
+  #roundTripMs: number;
+  readonly #followsSilence: boolean;
 
   constructor(
     private readonly patience: Patience,
     private readonly clock: Pick<Clock, 'now'>,
+    { connectMs, followsSilence }: Opening,
   ) {
     this.#checkedMs = clock.now();
+    this.#roundTripMs = connectMs;
+    this.#followsSilence = followsSilence;
+  }
+
+  get hasResponse(): boolean {
+    return this.#answered.bytesRead > 0;
   }
 
   /** Returns whether the connection has failed. To be called every `silenceCheckMs`. */
@@ -135,13 +162,20 @@ export class SilenceDetector {
     if (bytesRead > this.#answered.bytesRead || bytesWritten === this.#answered.bytesWritten) {
       // The first silent check may have come just after the request.
       if (this.#silentChecks > 1) this.patience.observeDelay((this.#silentChecks - 1) * silenceCheckMs);
+      if (bytesRead > 0 && !this.hasResponse)
+        this.#roundTripMs = Math.min(this.#roundTripMs, (this.#silentChecks + 1) * silenceCheckMs);
       this.#answered = { bytesRead, bytesWritten };
       this.#silentChecks = 0;
       return false;
     }
     this.#silentChecks += 1;
-    const limitMs = this.patience.extend(connectionLimits.silenceMs);
-    return this.#silentChecks >= Math.floor(limitMs / silenceCheckMs);
+    return this.#silentChecks >= Math.floor(this.#limitMs() / silenceCheckMs);
+  }
+
+  #limitMs(): number {
+    if (this.#followsSilence && !this.hasResponse) return patienceLimitMs;
+    const distanceMs = Math.min(2 * this.#roundTripMs, patienceLimitMs);
+    return this.patience.extend(Math.max(connectionLimits.silenceMs, distanceMs));
   }
 }
 
@@ -163,8 +197,7 @@ export function checkRegularly(socket: Duplex, check: () => void): void {
   });
 }
 
-function endWhenSilent(socket: Socket, patience: Patience): void {
-  const detector = new SilenceDetector(patience, performance);
+function endWhenSilent(socket: Socket, detector: SilenceDetector): void {
   // The shared timer can fire at once, which must not shorten the time for the handshake.
   let isNew = checkTimer !== undefined;
   checkRegularly(socket, () => {

@@ -57,6 +57,8 @@ const firstSocket = (addresses: readonly Address[], limitMs: number): Promise<[S
 export class Dialer {
   /** The IP address of the last connection. */
   #reached = '';
+  /** The time that the last connection has taken, without the lookup. */
+  lastConnectMs = 0;
 
   constructor(
     private readonly address: Address,
@@ -65,7 +67,10 @@ export class Dialer {
 
   /** @param limitMs does not include the lookup */
   async connect(limitMs: number): Promise<Socket> {
-    const [socket, reached] = await firstSocket(await this.#candidates(), limitMs);
+    const candidates = await this.#candidates();
+    const startMs = performance.now();
+    const [socket, reached] = await firstSocket(candidates, limitMs);
+    this.lastConnectMs = performance.now() - startMs;
     if (reached.kind === 'tcp') this.#reached = reached.host;
     return socket;
   }

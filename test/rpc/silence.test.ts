@@ -7,12 +7,14 @@ describe('a silent connection', () => {
   let nowMs: number;
   let detector: SilenceDetector;
 
-  beforeEach(() => {
+  function connect(opening = { connectMs: 0, followsSilence: false }): void {
     nowMs = 0;
     traffic = { bytesRead: 0, bytesWritten: 0 };
     const clock = { now: () => nowMs };
-    detector = new SilenceDetector(new Patience(clock), clock);
-  });
+    detector = new SilenceDetector(new Patience(clock), clock, opening);
+  }
+
+  beforeEach(() => connect());
 
   const check = (): boolean => {
     nowMs += silenceCheckMs;
@@ -45,5 +47,27 @@ describe('a silent connection', () => {
     ping(700);
     while (nowMs < 30_000) ping(1);
     expect(ping(Infinity)).to.equal(800);
+  });
+
+  it('gets nearly 2 s for its first response if the connection before it had none', () => {
+    connect({ connectMs: 0, followsSilence: true });
+    expect(ping(Infinity)).to.equal(1920);
+  });
+
+  it('ends after 0.8 s once a fast server responds again', () => {
+    connect({ connectMs: 0, followsSilence: true });
+    expect([1, Infinity].map(ping)).to.deep.equal([undefined, 800]);
+  });
+
+  it('waits for a distant server, also after a long time without requests', () => {
+    connect({ connectMs: 900, followsSilence: false });
+    expect(ping(900)).to.equal(undefined);
+    while (nowMs < 60_000) check();
+    expect(ping(900)).to.equal(undefined);
+  });
+
+  it('ends after 0.8 s if only the time to connect was long', () => {
+    connect({ connectMs: 900, followsSilence: false });
+    expect([1, Infinity].map(ping)).to.deep.equal([undefined, 800]);
   });
 });
