@@ -1,9 +1,10 @@
-import { InvalidArgumentError, Option } from 'commander';
+import { InvalidArgumentError, Option, type Command } from 'commander';
 import type { AnyEngineName, EngineName } from '../replica/engine.js';
-import { formatAddress, parseAddress } from '../rpc/address.js';
+import { formatAddress, parseAddress, splitEndpoint, withoutScheme } from '../rpc/address.js';
 import { errorMessage } from '../runtime/errors.js';
 import { defaultEngine } from '../server/defaults.js';
 import type { MemberOption } from '../server/members.js';
+import { wrongUsage } from './errors.js';
 import { formatDuration, parseDuration } from './format.js';
 import { logLevels, type LogLevel } from './logger.js';
 
@@ -53,6 +54,27 @@ export function parseEndpoints(text: string): string[] {
   const duplicate = endpoints.find((endpoint, index) => endpoints.indexOf(endpoint) !== index);
   if (duplicate !== undefined) throw new RangeError(`${duplicate} is listed twice`);
   return endpoints;
+}
+
+/** Checks addresses or URLs. The schemes stay until `removeSchemes` has compared them with --ca. @throws RangeError */
+function parseClientEndpoints(text: string): string[] {
+  const endpoints = text.split(',').map((endpoint) => endpoint.trim());
+  parseEndpoints(endpoints.map((endpoint) => splitEndpoint(endpoint).address).join());
+  return endpoints;
+}
+
+/** Replaces the URLs in `connectionOptions` by canonical addresses, once all flags are known. @throws CommandFailure */
+export function removeSchemes(command: Command): void {
+  const flags = command.opts<{ endpoints?: string[]; viewService?: string; ca?: string }>();
+  if (flags.endpoints === undefined) return;
+  const addressOf = (endpoint: string): string =>
+    parseEndpoint(withoutScheme(endpoint.trim(), flags.ca !== undefined, '--ca'));
+  try {
+    flags.endpoints = flags.endpoints.map(addressOf);
+    if (flags.viewService !== undefined) flags.viewService = addressOf(flags.viewService);
+  } catch (error) {
+    throw wrongUsage(errorMessage(error));
+  }
 }
 
 /** Returns a parser of the integers in a range, which throws RangeError. */
@@ -122,13 +144,16 @@ const defaultEndpoints = loopbackAddresses(defaultPort, defaultReplicaCount);
 
 /** Options of every command that connects to a running cluster. */
 export const connectionOptions = (timeoutMs: number): Option[] => [
-  valueOption('--endpoints <addresses>', 'comma-separated client addresses of the replicas', parseEndpoints)
+  valueOption(
+    '--endpoints <addresses>',
+    'comma-separated client addresses or URLs of the replicas',
+    parseClientEndpoints,
+  )
     .env('SYNOD_ENDPOINTS')
     .default(defaultEndpoints, defaultEndpoints.join(',')),
-  valueOption(
+  new Option(
     '--view-service <address>',
     'primary-backup: view service to ask for the primary, instead of --endpoints',
-    parseEndpoint,
   ).conflicts('endpoints'),
   fileOption('--ca', 'use TLS, and verify the replicas with this CA certificate').env('SYNOD_CA'),
   fileOption('--cert', 'TLS client certificate').env('SYNOD_CERT'),

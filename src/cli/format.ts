@@ -1,21 +1,14 @@
-const millisecondsPer = new Map([
-  ['ms', 1],
-  ['s', 1000],
-  ['m', 60_000],
-]);
+import { durationMsOf } from '../runtime/duration.js';
 
 /** A day. Node.js timers beyond 24 days fire immediately. */
 const limitMs = 24 * 60 * 60_000;
 
-/**
- * Parses `500ms`, `5s` or `1.5m` to milliseconds.
- * @throws RangeError
- */
+/** Parses a duration for a timer to milliseconds. @throws RangeError */
 export function parseDuration(text: string): number {
-  const match = /^(\d{1,9}(?:\.\d{1,3})?)(ms|s|m)$/.exec(text);
-  const durationMs = Number(match?.[1]) * (millisecondsPer.get(match?.[2] ?? '') ?? NaN);
+  const expected = 'Expected a duration from 1ms to 24h, for example 500ms, 5s or 1m';
+  const durationMs = durationMsOf(text, expected);
   if (durationMs >= 1 && durationMs <= limitMs) return durationMs;
-  throw new RangeError('Expected a duration from 1ms to 1440m, for example 500ms, 5s or 1m');
+  throw new RangeError(expected);
 }
 
 /** Formats milliseconds as 500ms, 1.5s or 2m. */

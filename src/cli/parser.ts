@@ -7,6 +7,7 @@ import {
   type CommandFailure,
   type ExitCode,
 } from './errors.js';
+import { removeSchemes } from './flags.js';
 import { printJson, type Terminal } from './terminal.js';
 
 /**
@@ -73,6 +74,7 @@ export function newProgram(
     for (const argument of definition.arguments ?? []) command.addArgument(argument);
     if (notes !== undefined) command.addHelpText('after', notes);
     command.addHelpText('after', `\nExample:\n  $ ${example}\n`).action(async (...parsed: unknown[]) => {
+      removeSchemes(command);
       const action = await load();
       // Commander passes the arguments, the flags and the command.
       setExitCode(await action(...parsed.slice(0, -1), terminal, command));

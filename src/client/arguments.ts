@@ -85,9 +85,12 @@ const upperBound: Check = (value, name) => {
     throw invalid(`${name} must not be empty`);
 };
 
+const boundedPrefix = { prefix: bytes, from: nullable(bytes), to: nullable(upperBound) };
+export const rangeFields = Object.keys(boundedPrefix);
+
 const range = oneOf(
   {
-    prefix: objectOf({ prefix: bytes, from: nullable(bytes), to: nullable(upperBound) }),
+    prefix: objectOf(boundedPrefix),
     from: objectOf({ from: bytes, to: bytes }),
   },
   'a string, { prefix } or { from, to }',
@@ -115,7 +118,9 @@ const conditionForm = oneOf(
   ),
 );
 
-const condition: Check = (value, name) => {
+export const textConditionFields = ['key', 'operator', ...Object.keys(compared)];
+
+export const condition: Check = (value, name) => {
   conditionForm(value, name);
   const problem = isRecord(value) ? contradictionIn(value) : undefined;
   if (problem !== undefined) throw invalid(`${name} is invalid: ${problem}`);

@@ -58,14 +58,3 @@ export function checkClerkOptions(options: ClerkOptions): void {
     throw new RangeError(errorMessage(error), { cause: error });
   }
 }
-
-/** Also accepts the URLs that other clients of etcd use. @throws RangeError if the scheme contradicts the credentials */
-export function withoutScheme(endpoint: string, { tls }: ClientCredentials): string {
-  const [, scheme, address] = /^(https?):\/\/([^/@]*)\/?$/.exec(endpoint) ?? [];
-  if (address === undefined) return endpoint;
-  if (scheme === 'https' && tls === undefined)
-    throw new RangeError(`the endpoint ${endpoint} requires the option tls`);
-  if (scheme === 'http' && tls !== undefined)
-    throw new RangeError(`the endpoint ${endpoint} is not encrypted; with the option tls, write https://`);
-  return address;
-}

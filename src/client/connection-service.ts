@@ -3,7 +3,7 @@ import { HealthService } from '../../gen/grpc/health/v1/health.js';
 import { ViewServiceService as viewDefinition } from '../../gen/synod/view/v1/view.js';
 import { backgroundClock, realClock } from '../nodejs/clock.js';
 import { realRandom } from '../nodejs/random.js';
-import { formatAddress, parseAddress } from '../rpc/address.js';
+import { formatAddress, parseAddress, withoutScheme } from '../rpc/address.js';
 import { openQuietChannel, streamTo, unaryCall } from '../rpc/channel.js';
 import { groupKey } from '../rpc/metadata.js';
 import type { CancelSignal } from '../runtime/cancellation.js';
@@ -11,7 +11,7 @@ import { Listeners } from '../runtime/events.js';
 import { openClientChannel, type ClientCredentials } from '../rpc/client-channel.js';
 import { parseTraceparent, sendTraceparent } from '../rpc/traceparent.js';
 import { withCallWindow } from './call-window.js';
-import { withoutScheme, type ClerkOptions } from './clerk-options.js';
+import type { ClerkOptions } from './clerk-options.js';
 import { ClusterBinding } from './cluster-binding.js';
 import type { EndpointSelector, ReplicaConnection, ViewServiceConnection } from './endpoint-selector.js';
 import { Dispatcher } from './dispatcher.js';
@@ -88,7 +88,7 @@ export function selectorFor(
 
 /** The view service has no access control, and gets no token. */
 function connectToViewService(endpoint: string, { tls }: ClientCredentials): ViewServiceConnection {
-  const address = parseAddress(withoutScheme(endpoint, tls === undefined ? {} : { tls }));
+  const address = parseAddress(withoutScheme(endpoint, tls !== undefined));
   const channel = openClientChannel(address, tls === undefined ? {} : { tls });
   const getView = unaryCall(channel, viewDefinition.getView);
   return {
@@ -123,7 +123,7 @@ function connectToReplica(
   options: ConnectionOptions,
   onMembers: (hash: number) => void,
 ): ReplicaConnection {
-  const address = parseAddress(withoutScheme(endpoint, options));
+  const address = parseAddress(withoutScheme(endpoint, options.tls !== undefined));
   const interceptors = options.traceparent ? [sendTraceparent(options.traceparent)] : [];
   if (options.sessionGroup !== undefined) interceptors.push(relayTo(options.sessionGroup));
   const channel = openClientChannel(address, options, interceptors);

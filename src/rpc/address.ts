@@ -1,3 +1,4 @@
+import { resolve } from 'node:path';
 import { withoutPassword } from '../runtime/secrets.js';
 
 /** An address to listen on or to connect to. */
@@ -21,6 +22,27 @@ export function parseAddress(text: string): Address {
     if (host !== undefined && port <= 65535) return { kind: 'tcp', host: host.toLowerCase(), port };
   }
   throw notAnAddress(text);
+}
+
+/** Splits an endpoint, which is an address or a URL as etcd has them, into its scheme and the text for `parseAddress`. */
+export function splitEndpoint(text: string): { scheme: string | undefined; address: string } {
+  const [, scheme, rest = text] = /^(?:(https?|unixs?):\/\/)?(.+?)\/?$/.exec(text) ?? [];
+  const isSocket = scheme?.startsWith('unix') === true;
+  return { scheme, address: isSocket ? `unix:${resolve(rest)}` : rest.replace(/^:(?=\d+$)/, '0.0.0.0:') };
+}
+
+/**
+ * Returns the address of an endpoint, for a client that encrypts either all connections or none.
+ * @param tlsOption names the option that turns TLS on
+ * @throws RangeError if the scheme contradicts `hasTls`
+ */
+export function withoutScheme(endpoint: string, hasTls: boolean, tlsOption = 'the option tls'): string {
+  const { scheme, address } = splitEndpoint(endpoint);
+  const subject = `the endpoint ${withoutPassword(endpoint)}`;
+  if (scheme?.endsWith('s') === true && !hasTls) throw new RangeError(`${subject} requires ${tlsOption}`);
+  if (scheme === 'http' && hasTls)
+    throw new RangeError(`${subject} is not encrypted; with ${tlsOption}, write https://`);
+  return address;
 }
 
 const notAnAddress = (text: string): RangeError =>

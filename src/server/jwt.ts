@@ -5,7 +5,7 @@ import { z } from 'zod';
 import { shownName, storedName } from '../api/access/stored-users.js';
 import type { Claim, Tokens } from '../api/access/tokens.js';
 import { notOffered } from '../api/etcd/errors.js';
-import { parseGoDuration } from '../runtime/go-duration.js';
+import { durationMsOf } from '../runtime/duration.js';
 import { readProblem } from '../runtime/secrets.js';
 
 const algorithms = [
@@ -68,7 +68,7 @@ export async function openJwt(list: readonly string[]): Promise<JsonWebTokens> {
   );
   const algorithm = algorithms.find((name) => name === options.get('sign-method'));
   if (algorithm === undefined) throw new RangeError(`sign-method must be one of ${algorithms.join(', ')}`);
-  const ttlMs = parseGoDuration(options.get('ttl') ?? '5m');
+  const ttlMs = durationMsOf(options.get('ttl') ?? '5m');
   const [secret, open] = await readKeys(options, algorithm.startsWith('HS'));
   const sign = secret === undefined ? undefined : createSigner({ key: secret, algorithm, noTimestamp: true });
   const verify = createVerifier({ key: open, algorithms: [algorithm], cache: true });

@@ -30,7 +30,7 @@ describe('the time of a restore', () => {
       '',
       'yesterday',
       '10m',
-      '10ms ago',
+      '99999999999d ago',
       '1 month ago',
       '14:05 CET',
       '14:05+25',

@@ -122,7 +122,7 @@ const wrong: readonly (readonly [string, readonly string[], RegExp])[] = [
   ['a malformed listen address', [...serve, '1=a:1', '--listen', ':1'], /":1" is not an address/],
   ['an empty cluster id', [...serve, '1=a:1', '--cluster-id', ''], /1 to 64 letters/],
   ['a compaction without a revision', ['compact', 'now'], /Expected a revision from 1, or "current"/],
-  ['a retention in days', [...serveOne, '--auto-compaction-retention', '1d'], /"1d" .* Expected a duration/],
+  ['a retention in weeks', [...serveOne, '--auto-compaction-retention', '1w'], /"1w" .* Expected a duration/],
   [
     'a duration as a number of revisions',
     ['dev', '--auto-compaction-mode', 'revision', '--auto-compaction-retention', '1h'],
@@ -209,6 +209,26 @@ const wrong: readonly (readonly [string, readonly string[], RegExp])[] = [
   ],
   ['a malformed endpoint', ['get', 'key', '--endpoints', 'a:1,b'], /"b" is not an address/],
   ['a duplicate endpoint', ['status', '--endpoints', 'a:1,a:1'], /a:1 is listed twice/],
+  [
+    'an endpoint that is also listed as a URL',
+    ['status', '--endpoints', 'a:1,http://a:1'],
+    /a:1 is listed twice/,
+  ],
+  [
+    'https without a CA',
+    ['get', 'key', '--endpoints', 'https://127.0.0.1:1'],
+    /https:\/\/127.0.0.1:1 requires --ca/,
+  ],
+  [
+    'a view service with https without a CA',
+    ['status', '--view-service', 'https://127.0.0.1:1'],
+    /requires --ca/,
+  ],
+  [
+    'http with a CA',
+    ['get', 'key', '--endpoints', 'http://127.0.0.1:1', '--ca', fixture],
+    /is not encrypted; with --ca, write https/,
+  ],
   ['a malformed timeout', ['get', 'key', '--timeout', '5'], /'5' is invalid.*500ms, 5s or 1m/],
   ['an unknown log level', ['status', '--log-level', 'loud'], /'loud' is invalid.*trace, debug, info/],
 ];

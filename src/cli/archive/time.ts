@@ -1,12 +1,5 @@
-const unitsMs = new Map([
-  ['s', 1000],
-  ['m', 60_000],
-  ['h', 3_600_000],
-  ['d', 86_400_000],
-]);
-/** The first letter of a unit stands for it. */
-const amountPattern =
-  /(\d{1,6}(?:\.\d+)?) ?(s(?:ec(?:ond)?s?)?|m(?:in(?:ute)?s?)?|h(?:(?:ou)?rs?)?|d(?:ays?)?) ?/gy;
+import { durationMsOf } from '../../runtime/duration.js';
+
 const timePattern =
   /^(?:(\d{4}-\d\d-\d\d)[t ])?(\d\d?):(\d\d)(?::(\d\d(?:\.\d{1,9})?))? ?(?:(z|utc|gmt)|([+-]\d\d)(?::?(\d\d))?)?$/;
 
@@ -31,13 +24,11 @@ const examples = 'Expected a time such as "2026-12-30 14:05", 2026-12-30T13:05:0
 /** Returns Unix time. A time without a zone is local, and one without a date is of today. @throws RangeError */
 export function parseTime(typed: string, nowMs = Date.now()): number {
   const text = typed.trim().replace(/\s+/g, ' ').toLowerCase();
-  if (text !== 'ago' && text.replace(amountPattern, '') === 'ago')
-    return Math.round(
-      [...text.matchAll(amountPattern)].reduce(
-        (timeMs, [, count, unit = '']) => timeMs - Number(count) * (unitsMs.get(unit.charAt(0)) ?? 0),
-        nowMs,
-      ),
-    );
+  if (text.endsWith('ago')) {
+    const earlier = new Date(Math.round(nowMs - durationMsOf(text.slice(0, -'ago'.length), examples)));
+    if (Number.isNaN(earlier.getTime())) throw new RangeError(`There is no such time. ${examples}`);
+    return earlier.getTime();
+  }
   const match = timePattern.exec(text);
   if (match === null) throw new RangeError(examples);
   const [, day = dayOf(new Date(nowMs)), hour = '', minute = '', second = '00', ...zoneParts] = match;

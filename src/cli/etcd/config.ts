@@ -7,7 +7,7 @@ import { identityFile, storedIdentity, type DirectoryIdentity } from '../../repl
 import { checkedListing } from '../../replica/membership/handshake-wire.js';
 import type { MemberListing } from '../../replica/membership/handshake.js';
 import { formatAddress, isLoopback, isWildcard, parseAddress } from '../../rpc/address.js';
-import { parseGoDuration } from '../../runtime/go-duration.js';
+import { durationMsOf } from '../../runtime/duration.js';
 import type { BackupOptions } from '../../backup/schedule.js';
 import { replicaConfig, type FurtherListener, type ReplicaConfig } from '../../server/config.js';
 import {
@@ -131,7 +131,7 @@ function tuningOf(settings: Settings): Given<Omit<JoinClusterOptions, 'join' | '
     clamped(name, lowestRequestLimits[unit], highestRequestLimits[unit]);
   const interval = (name: string): number | undefined =>
     settings.parsed(name, (text) => {
-      const givenMs = parseGoDuration(text);
+      const givenMs = durationMsOf(text);
       return givenMs > 24 * hourMs
         ? replace(name, 24 * hourMs, 'the longest interval applies: 24h')
         : givenMs || undefined;

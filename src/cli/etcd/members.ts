@@ -1,5 +1,4 @@
-import { resolve } from 'node:path';
-import { formatAddress, parseAddress } from '../../rpc/address.js';
+import { formatAddress, parseAddress, splitEndpoint } from '../../rpc/address.js';
 import {
   addressOfUrl,
   sortedUrls,
@@ -19,10 +18,8 @@ export interface Url {
 
 /** @throws RangeError */
 export function parseUrl(text: string): Url {
-  const [, scheme, rest] = /^(https?|unixs?):\/\/(.+?)\/?$/.exec(text) ?? [];
-  if (scheme === undefined || rest === undefined)
-    throw new RangeError('Expected URLs such as http://10.0.0.1:2379');
-  const address = scheme.startsWith('unix') ? `unix:${resolve(rest)}` : rest.replace(/^:/, '0.0.0.0:');
+  const { scheme, address } = splitEndpoint(text);
+  if (scheme === undefined) throw new RangeError('Expected URLs such as http://10.0.0.1:2379');
   return { text, address: formatAddress(parseAddress(address)), hasTls: scheme.endsWith('s') };
 }
 

@@ -11,7 +11,7 @@ import type { KeysHash } from '../../etcd-data/messages.js';
 import { realClock } from '../../nodejs/clock.js';
 import { DirectoryInUse } from '../../nodejs/directory-lock.js';
 import { describeSystemError } from '../../runtime/errors.js';
-import { parseGoDuration } from '../../runtime/go-duration.js';
+import { durationMsOf } from '../../runtime/duration.js';
 import { defragmentDirectory, hashDirectory } from '../../server/stopped-replica.js';
 import { requireOption } from '../engine-flags.js';
 import {
@@ -114,7 +114,7 @@ async function whenUnlocked<Value>(
 ): Promise<Value | 'interrupted'> {
   const { timeout = '' } = command.optsWithGlobals<{ readonly timeout?: string }>();
   const waitMs =
-    new Settings(new Map([['timeout', timeout]])).parsed('timeout', parseGoDuration) ?? defaultLockWaitMs;
+    new Settings(new Map([['timeout', timeout]])).parsed('timeout', durationMsOf) ?? defaultLockWaitMs;
   const endMs = waitMs === 0 ? Infinity : realClock.now() + waitMs;
   for (let attempt = 1; ; attempt += 1) {
     try {

@@ -1,6 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { z } from 'zod';
-import type { Change, Entry, Keys, Transaction } from '../../client/store.js';
+import * as check from '../../client/arguments.js';
+import type { Change, Comparison, Condition, Entry, Keys, Transaction } from '../../client/store.js';
 import { ExternalSort } from '../../nodejs/external-sort.js';
 import { usableHeapBytes } from '../../nodejs/memory.js';
 import { receiveLimitBytes } from '../../rpc/channel.js';
@@ -9,7 +10,7 @@ import { decodeText } from '../../runtime/text.js';
 import { call, type ClientFlags } from '../client.js';
 import { CommandFailure, exitCodes, type ExitCode } from '../errors.js';
 import { printJson, printResult, waitForReader, whenAborted, type Terminal } from '../terminal.js';
-import { checked, invalidInput, unreadable } from './input.js';
+import { acceptedByClerk, checked, invalidInput, unreadable } from './input.js';
 import { bytesText, keyField, keyText, valueField } from './output.js';
 
 export interface GetFlags extends ClientFlags {
@@ -186,17 +187,11 @@ export async function watchCommand(key: string, flags: WatchFlags, terminal: Ter
   return exitCodes.done;
 }
 
-const KeysInput = z.union(
-  [z.string(), z.strictObject({ prefix: z.string() }), z.strictObject({ from: z.string(), to: z.string() })],
-  'expected a key, or "prefix", or "from" with "to"',
-);
-const ConditionInput = z.union(
-  [
-    z.strictObject({ key: z.string(), exists: z.boolean() }),
-    z.strictObject({ key: z.string(), value: z.string() }),
-    z.strictObject({ key: z.string(), revision: z.int() }),
-  ],
-  'expected "key" with one of "exists", "value" and "revision"',
+const KeysInput = acceptedByClerk<Keys>(check.keys, 'keys', check.rangeFields);
+const ConditionInput = acceptedByClerk<Condition | Comparison>(
+  check.condition,
+  'condition',
+  check.textConditionFields,
 );
 const StepInput = z.union(
   [

@@ -1,4 +1,5 @@
-import type { z } from 'zod';
+import { z } from 'zod';
+import { isRecord, type Check } from '../../client/checks.js';
 import { errorMessage } from '../../runtime/errors.js';
 import { JsonError, lineAt, type JsonNode } from '../../runtime/json-parser.js';
 import { CommandFailure } from '../errors.js';
@@ -10,6 +11,22 @@ export const inputName = (path: string): string => (path === '-' ? 'standard inp
 
 export const unreadable = (path: string, error: unknown): CommandFailure =>
   invalidInput(`${inputName(path)} cannot be read: ${errorMessage(error)}`);
+
+/** The schema of an argument of the Clerk. Unlike there, an unknown field is an error, because in a file it is a misspelling. */
+export const acceptedByClerk = <Value>(
+  check: Check,
+  name: string,
+  fields: readonly string[],
+): z.ZodType<Value> =>
+  z.custom<Value>().superRefine((value, context) => {
+    try {
+      const unknown = Object.keys(isRecord(value) ? value : {}).find((field) => !fields.includes(field));
+      if (unknown !== undefined) throw new RangeError(`unknown field ${JSON.stringify(unknown)}`);
+      check(value, name);
+    } catch (error) {
+      context.addIssue({ code: 'custom', message: errorMessage(error), continue: false });
+    }
+  });
 
 /** Returns a value that matches a schema. @throws JsonError with the first mistake */
 export function checked<Value>(schema: z.ZodType<Value>, node: JsonNode): Value {

@@ -1,6 +1,6 @@
 import { Option } from 'commander';
 import { formatAddress, isHttpUrl, parseAddress } from '../../rpc/address.js';
-import { parseGoDuration } from '../../runtime/go-duration.js';
+import { durationMsOf } from '../../runtime/duration.js';
 import { ampleMemory } from '../../runtime/memory-plan.js';
 import {
   bcryptCosts,
@@ -185,7 +185,7 @@ const limitOptions = (): Option[] => [
 ];
 
 export function parseBackupInterval(text: string): number {
-  const intervalMs = parseGoDuration(text);
+  const intervalMs = durationMsOf(text);
   if (intervalMs >= 1000) return intervalMs;
   throw new RangeError('Expected at least 1s');
 }

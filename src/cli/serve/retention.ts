@@ -1,6 +1,6 @@
 import type { CompactionPolicy } from '../../api/etcd/auto-compaction.js';
 import { errorMessage } from '../../runtime/errors.js';
-import { parseGoDuration } from '../../runtime/go-duration.js';
+import { durationMsOf } from '../../runtime/duration.js';
 import { wrongUsage } from '../errors.js';
 
 const hourMs = 3_600_000;
@@ -16,7 +16,7 @@ export function parseRetention(
   isByRevision: boolean,
 ): CompactionPolicy | 'not-a-count' | undefined {
   const isCount = /^\d+$/.test(text);
-  const retention = isCount ? Number(text) : parseGoDuration(text);
+  const retention = isCount ? Number(text) : durationMsOf(text);
   if (retention === 0) return undefined;
   if (isByRevision) return isCount ? { revisions: retention } : 'not-a-count';
   return { retentionMs: isCount ? retention * hourMs : retention };

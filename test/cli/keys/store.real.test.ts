@@ -65,6 +65,47 @@ describe('The commands of the versioned store', () => {
     expect(stderr).to.match(/^synod: the transaction is invalid: .*then\[0\].*\n$/);
   });
 
+  const transact = (transaction: object) => run(['txn', '-'], new FakeTerminal(JSON.stringify(transaction)));
+
+  it('run transactions with all conditions and ranges of the Clerk', async () => {
+    await prints(['put', 'c/1', 'm'], '');
+    for (const [condition, succeeded] of [
+      [{ version: 1 }, true],
+      [{ operator: '>', version: 1 }, false],
+      [{ operator: '>', createRevision: 0 }, true],
+      [{ operator: '!=', value: 'm' }, false],
+      [{ exists: true, value: 'm' }, true],
+    ] as const) {
+      const { stdout, stderr } = await transact({ if: [{ key: 'c/1', ...condition }], then: [] });
+      expect(stderr).to.equal('');
+      expect(JSON.parse(stdout)).to.include({ succeeded });
+    }
+    const { stdout } = await transact({ then: [{ delete: { prefix: 'c/', from: 'c/2' } }] });
+    expect(JSON.parse(stdout)).to.deep.include({ results: [0] });
+  });
+
+  it('reject a transaction with a wrong or misspelled field', async () => {
+    for (const [transaction, problem] of [
+      [{ if: [{ key: 'c', version: 1, operater: '<' }], then: [] }, 'if[0]: unknown field "operater"'],
+      [{ if: [{ key: 'c', version: 1, operator: '<=' }], then: [] }, 'operator must be one of = != < >'],
+      [{ if: [{ key: 'c', exists: false, value: 'v' }], then: [] }, 'value contradicts exists'],
+      [{ if: [{ key: 'c' }], then: [] }, 'one of exists, value'],
+      [{ then: [{ delete: { prefix: 'c/', form: 'c/2' } }] }, 'then[0].delete: unknown field "form"'],
+    ] as const) {
+      const { exitCode, stderr } = await transact(transaction);
+      expect(exitCode).to.equal(3);
+      expect(stderr).to.include('the transaction is invalid: line 1').and.to.include(problem);
+    }
+  });
+
+  it('accept URLs as endpoints', async () => {
+    const urls = cluster.endpoints.map((endpoint) => `http://${endpoint}/`).join();
+    for (const command of [['put', 'url', 'v'], ['status'], ['member', 'list']]) {
+      const { exitCode, stderr } = await runCommandLine([...command, '--endpoints', urls, ...hangLimitFlags]);
+      expect(exitCode, stderr).to.equal(0);
+    }
+  });
+
   it('export and import entries', async () => {
     const binary = { key: 'x/bytes', base64: '/w==' };
     const lines = [binary, { key: 'x/text', value: 'a\nb' }].map((entry) => `${JSON.stringify(entry)}\n`);
