@@ -50,10 +50,9 @@ const notAnAddress = (text: string): RangeError =>
     `${JSON.stringify(withoutPassword(text))} is not an address: expected HOST:PORT, [V6]:PORT or unix:/PATH, with a port up to 65535`,
   );
 
-/** Longest path of a Unix socket. The operating system silently truncates longer ones. */
-const pathLimitBytes = 107;
-
+/** The operating system silently truncates a longer path of a Unix socket. The smaller limit is that of macOS and BSD. */
 function checkedPath(path: string): string {
+  const pathLimitBytes = process.platform === 'linux' ? 107 : 103;
   const bytes = Buffer.byteLength(path);
   if (bytes <= pathLimitBytes) return path;
   throw new RangeError(

@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import fc from 'fast-check';
 import { formatAddress, isLoopback, parseAddress, type Address } from '../../src/rpc/address.js';
+import { onPlatform } from '../support/platform.js';
 import { thrown } from '../support/rejection.js';
 
 const port = fc.integer({ min: 0, max: 65535 });
@@ -35,15 +36,21 @@ describe('an address', () => {
     );
   });
 
-  it('is rejected with the limit if the socket path is too long', () => {
-    const longest = `/${'a'.repeat(106)}`;
-    expect(parseAddress(`unix:${longest}`)).to.deep.equal({ kind: 'unix', path: longest });
-    for (const path of [`${longest}a`, `/${'é'.repeat(54)}`]) {
-      expect(thrown(() => parseAddress(`unix:${path}`), RangeError).message)
-        .to.include(path)
-        .and.to.include('107');
-    }
-  });
+  for (const [platform, limitBytes] of [
+    ['linux', 107],
+    ['darwin', 103],
+  ] as const)
+    it(`is rejected with the limit if the socket path is too long for ${platform}`, () =>
+      onPlatform(platform, () => {
+        const longest = '/'.padEnd(limitBytes, 'a');
+        expect(parseAddress(`unix:${longest}`)).to.deep.equal({ kind: 'unix', path: longest });
+        for (const path of [`${longest}a`, `/${'é'.repeat((limitBytes + 1) / 2)}`]) {
+          expect(thrown(() => parseAddress(`unix:${path}`), RangeError).message)
+            .to.include(path)
+            .and.to.include(`the limit is ${limitBytes}`);
+        }
+        return Promise.resolve();
+      }));
 
   it('is rejected with its text and the accepted forms', () => {
     const wrong = [
