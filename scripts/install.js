@@ -11,6 +11,8 @@ const installedPath = 'node_modules/.package-lock.json';
 /** These flags override the user's settings, apart from those for the network. */
 const flags = [
   '--ignore-scripts',
+  // Two tools of `make lint` do not support every Node.js, and their warnings would only confuse.
+  '--loglevel=error',
   '--include=dev',
   '--include=optional',
   '--include=peer',
@@ -57,7 +59,8 @@ async function install() {
   await rm(installedPath, { force: true });
   // Variables in place of flags, because older versions of npm do not know these settings.
   const variables = Object.entries(machine).map(([property, value]) => [`npm_config_${property}`, value]);
-  await run('npm', ['ci', ...flags], Object.fromEntries(variables));
+  // npm itself prints a warning on some versions of Node.js.
+  await run('npm', ['ci', ...flags], { ...Object.fromEntries(variables), NODE_NO_WARNINGS: '1' });
   const [missing] = missingPackages();
   if (missing !== undefined)
     throw new Error(`npm did not install ${missing}; check the network, and try again`);
