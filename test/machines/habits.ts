@@ -35,8 +35,13 @@ export const habits = {
   'no-home': (machine) => void (machine.variables['HOME'] = '/nonexistent'),
   spaces: (machine) => machine.moveCheckout('My Projects/synod (1)'),
   'odd-path': (machine) => machine.moveCheckout("Zoë's files/C# & 100%25/synod [old]"),
-  /** The default of macOS, but as a hard limit. */
-  'few-descriptors': (machine) => void machine.wrappers.push(pathOf('prlimit'), '--nofile=256'),
+  /** Node.js raises the soft limit, which is the default of macOS, to the hard one. */
+  'few-descriptors': (machine) => void machine.wrappers.push(pathOf('prlimit'), '--nofile=256:1024'),
+  /** npm itself cannot fill its cache with so few. */
+  'fewest-descriptors': async (machine) => {
+    await machine.run('npm ci --ignore-scripts');
+    machine.wrappers.push(pathOf('prlimit'), '--nofile=256');
+  },
   'no-ipv4': (machine) => enterNetwork(machine, withAddress('fd00::1/64 nodad')),
   'no-ipv6': (machine) =>
     enterNetwork(

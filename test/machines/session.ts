@@ -33,13 +33,13 @@ async function killAll(child: TestProcess): Promise<void> {
     }
   }
   await child.exited;
-  expect(child.output).not.to.match(noise);
+  expect(child.output, child.output.slice(0, 2500)).not.to.match(noise);
 }
 
 /** Returns the output of a command, which must succeed without a warning. */
 export async function outputOf(machine: Machine, line: string): Promise<string> {
   const { stdout, stderr } = await machine.run(line);
-  expect(stderr, line).not.to.match(noise);
+  expect(stderr, `${line}\n${stderr}`).not.to.match(noise);
   return stdout;
 }
 
