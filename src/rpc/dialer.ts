@@ -1,16 +1,12 @@
-import { ADDRCONFIG } from 'node:dns';
-import { lookup } from 'node:dns/promises';
 import { connect, isIP, type LookupFunction, type Socket } from 'node:net';
 import type { Address } from './address.js';
 import { HostNames } from './host-names.js';
+import { systemLookup } from './system-lookup.js';
 
 /** Time until the peer is tried again with a new socket, beside the earlier ones. */
 export const attemptMs = 100;
 
-const systemNames = new HostNames(
-  async (host) => (await lookup(host, { all: true, hints: ADDRCONFIG })).map(({ address }) => address),
-  performance,
-);
+const systemNames = new HostNames(systemLookup, performance);
 
 export class ConnectTimeout extends Error {}
 

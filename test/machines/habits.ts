@@ -8,7 +8,13 @@ import { pathOf } from './programs.js';
 /** The new network has no route to the registry, so the build comes first. */
 async function enterNetwork(machine: Machine, setup: string): Promise<void> {
   await machine.run('make build');
-  await machine.enter(['--net'], `ip link set lo up\n${setup}`);
+  const hostsPath = join(machine.home, 'hosts');
+  writeFileSync(hostsPath, '127.0.0.1 localhost laptop\n::1 localhost\n');
+  await machine.enter(
+    ['--net', '--mount'],
+    `mount --bind ${hostsPath} /etc/hosts\nip link set lo up\n${setup}`,
+  );
+  machine.loopbackNames.push('laptop');
 }
 
 const withAddress = (address: string): string =>

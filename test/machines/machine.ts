@@ -54,6 +54,8 @@ export class Machine {
   };
   /** Each command runs through these programs. */
   readonly wrappers = [...asUser];
+  /** The names that lead to 127.0.0.1. */
+  readonly loopbackNames = ['localhost'];
   readonly #processes: TestProcess[] = [];
 
   constructor() {

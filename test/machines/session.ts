@@ -54,6 +54,10 @@ async function makeRunSurvivesKill(machine: Machine): Promise<void> {
   await killAll(first);
   const second = await makeRun();
   expect(await outputOf(machine, `./synod get greeting ${client}`)).to.equal('hello\n');
+  for (const name of machine.loopbackNames)
+    expect(
+      await outputOf(machine, `./synod get greeting --endpoints ${name}:${ports[0]} --timeout 1m`),
+    ).to.equal('hello\n');
   await killAll(second);
 }
 
