@@ -4,18 +4,8 @@
 // leave it no choice: they have no development dependencies, and each native addon fits either every machine or none.
 import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { exactInstallFlags } from '../scripts/npm-flags.js';
 import { jsonIn, ReleaseError, run } from './tools.js';
-
-/** These flags override the settings with which npm would install nothing, or install it elsewhere. */
-const flags = [
-  '--include=optional',
-  '--install-strategy=hoisted',
-  '--location=project',
-  '--no-global',
-  '--no-dry-run',
-  '--package-lock',
-  '--no-package-lock-only',
-];
 
 function fits(entry, platform) {
   const allows = ([field, value]) => entry[field]?.includes(value) ?? true;
@@ -36,7 +26,7 @@ export function installDependencies(folder, cpu) {
   const packages = Object.fromEntries(entries.map(([path, entry]) => [path, entryFor(entry, platform)]));
   write('package-lock.json', { ...lock, packages });
   write('package.json', { ...jsonIn('package.json'), devDependencies: undefined });
-  run('npm', ['ci', ...flags, '--ignore-scripts', '--no-bin-links', '--no-audit'], { cwd: folder });
+  run('npm', ['ci', ...exactInstallFlags, '--no-bin-links', '--no-audit'], { cwd: folder });
 
   // The native addons are optional packages, and npm succeeds even if it could not download them.
   const paths = entries.filter(([path, entry]) => path !== '' && fits(entry, platform)).map(([path]) => path);

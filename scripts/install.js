@@ -4,27 +4,10 @@ import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { isSupported } from './check-node.cjs';
 import { readJson, run, updateCheckout } from './checkout.js';
+import { exactInstallFlags } from './npm-flags.js';
 
 /** npm writes this file last. */
 const installedPath = 'node_modules/.package-lock.json';
-
-/** These flags override the user's settings, apart from those for the network. */
-const flags = [
-  '--ignore-scripts',
-  // Two tools of `make lint` do not support every Node.js, and their warnings would only confuse.
-  '--loglevel=error',
-  '--include=dev',
-  '--include=optional',
-  '--include=peer',
-  '--bin-links',
-  '--install-strategy=hoisted',
-  '--location=project',
-  '--no-global',
-  '--no-dry-run',
-  '--no-engine-strict',
-  '--package-lock',
-  '--no-package-lock-only',
-];
 
 function libcOfProcess() {
   // The report would otherwise look up the name of each socket's address.
@@ -60,7 +43,10 @@ async function install() {
   // Variables in place of flags, because older versions of npm do not know these settings.
   const variables = Object.entries(machine).map(([property, value]) => [`npm_config_${property}`, value]);
   // npm itself prints a warning on some versions of Node.js.
-  await run('npm', ['ci', ...flags], { ...Object.fromEntries(variables), NODE_NO_WARNINGS: '1' });
+  await run('npm', ['ci', '--include=dev', '--bin-links', ...exactInstallFlags], {
+    ...Object.fromEntries(variables),
+    NODE_NO_WARNINGS: '1',
+  });
   const [missing] = missingPackages();
   if (missing !== undefined)
     throw new Error(`npm did not install ${missing}; check the network, and try again`);

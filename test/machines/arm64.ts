@@ -66,6 +66,7 @@ export function armRows(): void {
 
   row('arm64-archive', async (machine) => {
     habits['no-tools'](machine);
+    habits['npm-settings'](machine);
     const x64 = `${await unpackedArchive(machine, 'x64', 'amd64')}/synod`;
     const tree = await unpackedArchive(machine, 'arm64', 'arm64');
     // The launcher would need a binfmt handler.
