@@ -4,7 +4,6 @@
  */
 import { ADDRCONFIG } from 'node:dns';
 import { lookup } from 'node:dns/promises';
-import { hasCode } from '../runtime/errors.js';
 
 const addressesOf = async (host: string, hints: number): Promise<string[]> =>
   (await lookup(host, { all: true, hints })).map(({ address }) => address);
@@ -13,10 +12,6 @@ const addressesOf = async (host: string, hints: number): Promise<string[]> =>
 export async function systemLookup(host: string): Promise<string[]> {
   // This name usually has both versions, and a server may listen on either.
   if (host === 'localhost') return addressesOf(host, 0);
-  try {
-    return await addressesOf(host, ADDRCONFIG);
-  } catch (error) {
-    if (!hasCode(error, 'ENOTFOUND')) throw error;
-    return addressesOf(host, 0);
-  }
+  // After it has hidden an entry of /etc/hosts, the resolver asks a name server, so the error can be any.
+  return addressesOf(host, ADDRCONFIG).catch(() => addressesOf(host, 0));
 }
