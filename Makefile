@@ -119,7 +119,7 @@ run: build ## run a cluster of three replicas on this machine
 
 # Inlining by V8 costs short tests more CPU time than it saves, and simulations fill a small young generation too often.
 test: build-tests ## run the deterministic tests, and then the lab scenarios over gRPC
-	@echo 'SYNOD_SEED=$(SYNOD_SEED)'
+	@echo "SYNOD_SEED=$$SYNOD_SEED"
 ifdef TEST
 	$(MOCHA) --jobs $(CORES) $(NAMED_TESTS)
 else
