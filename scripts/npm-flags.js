@@ -1,4 +1,4 @@
-/** With these flags, `npm ci` installs what the lock file lists into the current folder, whatever the user's settings are. */
+/** With these flags, `npm ci` installs what the lock file lists into the current folder, regardless of the user's settings. */
 export const exactInstallFlags = [
   '--ignore-scripts',
   '--include=optional',

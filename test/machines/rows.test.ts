@@ -29,7 +29,9 @@ describe('a fresh copy', () => {
       });
 
     row('debian-13', async (machine) => {
-      const root = machine.add(debian13('amd64', ['nodejs', 'npm', 'make', 'dash', 'coreutils']));
+      const root = machine.add(
+        debian13('amd64', ['nodejs', 'npm', 'make', 'dash', 'bash', 'coreutils', 'findutils', 'sed']),
+      );
       await machine.enter(['--mount'], `mount --bind '${root}/usr' /usr`);
       machine.variables['PATH'] = '/usr/bin';
       expect((await machine.run('node --print process.versions.uv')).stdout).to.match(/^1\.50\./);
