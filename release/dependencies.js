@@ -2,10 +2,11 @@
 //
 // npm 9.2 has no --cpu, --os or --libc, and settings of the user can override --omit=dev. So npm gets a manifest and a lock file that
 // leave it no choice: they have no development dependencies, and each native addon fits either every machine or none.
+import { spawnSync } from 'node:child_process';
 import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { exactInstallFlags } from '../scripts/npm-flags.js';
-import { jsonIn, ReleaseError, run } from './tools.js';
+import { exactInstallFlags, reviewNpmLog } from '../scripts/npm-ci.js';
+import { jsonIn, ReleaseError } from './tools.js';
 
 function fits(entry, platform) {
   const allows = ([field, value]) => entry[field]?.includes(value) ?? true;
@@ -26,7 +27,10 @@ export function installDependencies(folder, cpu) {
   const packages = Object.fromEntries(entries.map(([path, entry]) => [path, entryFor(entry, platform)]));
   write('package-lock.json', { ...lock, packages });
   write('package.json', { ...jsonIn('package.json'), devDependencies: undefined });
-  run('npm', ['ci', ...exactInstallFlags, '--no-bin-links', '--no-audit'], { cwd: folder });
+  const words = ['ci', ...exactInstallFlags, '--no-bin-links', '--no-audit'];
+  const { status, stderr } = spawnSync('npm', words, { cwd: folder, encoding: 'utf8' });
+  const problem = reviewNpmLog(stderr ?? '') ?? (status === 0 ? undefined : 'npm ci has failed');
+  if (problem !== undefined) throw new ReleaseError(`${problem}.`);
 
   // The native addons are optional packages, and npm succeeds even if it could not download them.
   const paths = entries.filter(([path, entry]) => path !== '' && fits(entry, platform)).map(([path]) => path);

@@ -7,9 +7,20 @@ export class ReleaseError extends Error {}
 
 export const jsonIn = (path) => JSON.parse(readFileSync(path, 'utf8'));
 
-/** Returns the standard output of a program, and throws if the program fails. */
-export const run = (program, words, options = {}) =>
-  execFileSync(program, words, { encoding: 'utf8', stdio: ['ignore', 'pipe', 'inherit'], ...options }).trim();
+/** Returns the standard output of a program. Throws a ReleaseError if the program fails, which has then printed the reason. */
+export function run(program, words, options = {}) {
+  try {
+    return execFileSync(program, words, {
+      encoding: 'utf8',
+      stdio: ['ignore', 'pipe', 'inherit'],
+      ...options,
+    }).trim();
+  } catch (error) {
+    throw new ReleaseError(
+      `${program} ${words[0]} has failed (${error.code ?? error.signal ?? `exit code ${error.status}`}).`,
+    );
+  }
+}
 
 /** Returns false if the program fails, is not installed, or cannot run on this machine. */
 export const succeeds = (program, words, options = {}) =>

@@ -8,7 +8,7 @@ import { chmod, copyFile, mkdir, rm, symlink, writeFile } from 'node:fs/promises
 import { basename } from 'node:path';
 import { parseArgs } from 'node:util';
 import { buildPages } from './build-pages.js';
-import { readJson, run, updateCheckout } from './checkout.js';
+import { readJson, run, stampPaths, updateCheckout } from './checkout.js';
 
 const { values: flags } = parseArgs({
   options: { tests: { type: 'boolean' }, incremental: { type: 'boolean' } },
@@ -35,7 +35,7 @@ const settings = [
 /** A stamp is removed before the first output changes, and written after the last, so an interrupted build is repeated whole. */
 const product = {
   name: 'src',
-  stampPath: 'build/.built',
+  stampPath: stampPaths.product,
   project: 'tsconfig.build.json',
   sources: () => ['src', 'gen', 'proto'].flatMap(filesBelow),
   outputs: ['build/src', 'build/gen', 'build/bin'],
@@ -43,7 +43,7 @@ const product = {
 };
 const tests = {
   name: 'test',
-  stampPath: 'build/.tests-built',
+  stampPath: stampPaths.tests,
   project: 'tsconfig.test.json',
   sources: () => ['test', 'bench'].flatMap(filesBelow).filter((path) => path.endsWith('.ts')),
   outputs: ['build/test', 'build/bench'],
@@ -101,7 +101,7 @@ async function finishProduct(work) {
   const descriptors = ['build', '--as-file-descriptor-set', '--output', 'build/descriptors.binpb'];
   // buf fails if it cannot create its cache, which is in the home directory by default.
   const variables = { BUF_CACHE_DIR: 'build/.cache/buf' };
-  await run(process.execPath, ['node_modules/@bufbuild/buf/bin/buf', ...descriptors], variables);
+  await run(process.execPath, ['node_modules/@bufbuild/buf/bin/buf', ...descriptors], { variables });
 }
 
 async function build() {

@@ -1,10 +1,9 @@
 // Runs `npm ci` unless node_modules/ has all that package-lock.json lists for this machine. A timestamp would not show that npm has left
 // packages out, as it does under NODE_ENV=production and when the download of a native binary fails.
-import { existsSync } from 'node:fs';
-import { rm } from 'node:fs/promises';
+import { existsSync, rmSync } from 'node:fs';
 import { isSupported } from './check-node.cjs';
 import { readJson, run, updateCheckout } from './checkout.js';
-import { exactInstallFlags } from './npm-flags.js';
+import { exactInstallFlags, reviewNpmLog } from './npm-ci.js';
 
 /** npm writes this file last. */
 const installedPath = 'node_modules/.package-lock.json';
@@ -37,19 +36,27 @@ function missingPackages() {
     .map(([path]) => path);
 }
 
+function rejectDamage(log) {
+  const problem = reviewNpmLog(log);
+  if (problem === undefined) return;
+  rmSync(installedPath, { force: true });
+  throw new Error(problem);
+}
+
 async function install() {
   console.error('installing the npm packages');
-  await rm(installedPath, { force: true });
+  rmSync(installedPath, { force: true });
   // Variables in place of flags, because older versions of npm do not know these settings.
-  const variables = Object.entries(machine).map(([property, value]) => [`npm_config_${property}`, value]);
+  const settings = Object.entries(machine).map(([property, value]) => [`npm_config_${property}`, value]);
   // npm itself prints a warning on some versions of Node.js.
+  const variables = { ...Object.fromEntries(settings), NODE_NO_WARNINGS: '1' };
   await run('npm', ['ci', '--include=dev', '--bin-links', ...exactInstallFlags], {
-    ...Object.fromEntries(variables),
-    NODE_NO_WARNINGS: '1',
+    variables,
+    onLog: rejectDamage,
   });
   const [missing] = missingPackages();
   if (missing !== undefined)
-    throw new Error(`npm did not install ${missing}; check the network, and try again`);
+    throw new Error(`npm did not install ${missing}; check the network and the free disk space`);
 }
 
 await updateCheckout(() => existsSync(installedPath) && missingPackages().length === 0, install);

@@ -72,4 +72,16 @@ describe('the build of a checkout', () => {
     expect(existsSync(pathOf('build/src/added.js'))).to.equal(false);
     expect(existsSync(pathOf('build/.built'))).to.equal(false);
   });
+
+  it('ends if another one has taken its lock, and is incremental only if no target needs a clean build', async () => {
+    rmSync(pathOf('src/broken.ts'));
+    const build = new TestProcess(['make', 'build'], {}, { directory: directory.path });
+    await build.printed('stderr', /building src/);
+    writeFileSync(pathOf('build/.lock'), '"another"');
+    expect((await build.exited).stderr).to.include('another build has run while this one was suspended');
+    expect(existsSync(pathOf('build/.built'))).to.equal(false);
+    rmSync(pathOf('build/.lock'));
+    for (const goals of ['build-tests package', 'package TEST=any'])
+      expect((await run('make', '--dry-run', ...goals.split(' '))).stdout).not.to.include('--incremental');
+  });
 });
