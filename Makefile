@@ -47,6 +47,8 @@ CORES = $(shell node -p 'String(os.availableParallelism())')
 LAB_JOBS ?= 4
 REAL_JOBS ?= 3
 MOCHA = $(BIN)/mocha --parallel --reporter build/test/progress-reporter.js
+# A Node.js that no longer knows a flag of V8 would refuse to start with it.
+v8_flags = $(shell node $(1:%=--%) --eval 0 2> /dev/null && echo $(foreach flag,$(1),--node-option $(flag)))
 # Runs a mocha command, unless the selection has left it no files.
 run_tests = $(if $(strip $(2)),$(1) $(2))
 # A private /run keeps the names of network namespaces apart from those of other runs on this machine.
@@ -92,7 +94,8 @@ dependencies: check-node
 	@node scripts/install.js
 
 # Single tests get an incremental build. All other targets replace such a build by a clean one.
-BUILD = node scripts/build.js $(if $(TEST)$(FILES)$(filter build-tests,$(MAKECMDGOALS)),--incremental)
+QUICK_GOALS = build-tests $(if $(TEST)$(FILES),build test test-files test-real test-linux test-page interop)
+BUILD = node scripts/build.js $(if $(filter-out $(QUICK_GOALS),$(or $(MAKECMDGOALS),build)),,--incremental)
 
 build: dependencies ## compile the product to build/
 	@$(BUILD)
@@ -112,10 +115,10 @@ code-cache: build-tests
 	  node --eval 'require("./build/src/nodejs/code-cache.js").writeCodeCache(process.argv[1])' "$$PWD/$$bundle" || exit; done
 
 # At a terminal the cluster gets a process group of its own (set -m): Ctrl-C would otherwise end make by the signal, and hide the
-# exit code. Without a terminal it replaces the shell, so that a signal to make reaches it.
+# exit code. Only bash can do that in the background too. Otherwise the cluster replaces the shell, so that a signal to make reaches it.
 run: build ## run a cluster of three replicas on this machine
-	@if [ -t 0 ]; then set -m; node build/src/cli/main.js dev $(ARGS); exit $$?; fi; \
-	  exec node build/src/cli/main.js dev $(ARGS)
+	@set -- node build/src/cli/main.js dev $(ARGS); \
+	  if [ -t 0 ] && [ -x /bin/bash ]; then exec /bin/bash -c 'set -m; "$$@"; exit $$?' - "$$@"; fi; exec "$$@"
 
 # Inlining by V8 costs short tests more CPU time than it saves, and simulations fill a small young generation too often.
 test: build-tests ## run the deterministic tests, and then the lab scenarios over gRPC
@@ -123,14 +126,14 @@ test: build-tests ## run the deterministic tests, and then the lab scenarios ove
 ifdef TEST
 	$(MOCHA) --jobs $(CORES) $(NAMED_TESTS)
 else
-	@$(call run_tests,$(MOCHA) --jobs $(CORES) --node-option no-turbo-inlining --node-option min-semi-space-size=64 \
-	  --node-option max-semi-space-size=64 --require ./build/test/no-sockets.js, \
+	@$(call run_tests,$(MOCHA) --jobs $(CORES) $(call v8_flags,no-turbo-inlining min-semi-space-size=64 max-semi-space-size=64) \
+	  --require ./build/test/no-sockets.js, \
 	  $(call tests_in,deterministic))
-	@$(call run_tests,$(MOCHA) --jobs $(LAB_JOBS) --node-option no-turbo-inlining,$(call tests_in,labs))
+	@$(call run_tests,$(MOCHA) --jobs $(LAB_JOBS) $(call v8_flags,no-turbo-inlining),$(call tests_in,labs))
 endif
 
 test-real: build-tests ## run the other tests with real clocks, sockets, disks and processes
-	@$(call run_tests,$(MOCHA) --jobs $(REAL_JOBS) --node-option no-turbo-inlining,$(call tests_in,real))
+	@$(call run_tests,$(MOCHA) --jobs $(REAL_JOBS) $(call v8_flags,no-turbo-inlining),$(call tests_in,real))
 
 .PHONY: left-out test-files lint-parts
 left-out: ## list the test files that only test-all runs

@@ -1,6 +1,7 @@
 import { expect } from 'chai';
-import { existsSync } from 'node:fs';
+import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { freePorts } from '../support/free-ports.js';
 import { until } from '../support/until.js';
 import { armRows } from './arm64.js';
 import { habits } from './habits.js';
@@ -108,8 +109,38 @@ describe('a fresh copy', () => {
       await shortForm(machine);
     });
 
+    row('damaged-install', async (machine) => {
+      // This npm behaves like the real one on a disk that is full for a moment.
+      const damage =
+        ': > node_modules/esbuild/lib/main.js; echo "npm warn tar TAR_ENTRY_ERROR ENOSPC: no space left" >&2';
+      writeFileSync(join(machine.home, 'npm'), `#!/bin/sh\n${machine.bin}/npm "$@" || exit\n${damage}\n`, {
+        mode: 0o755,
+      });
+      const { exit, stderr } = await machine.start('PATH=$HOME:$PATH make build').exited;
+      expect(exit).to.equal(2);
+      expect(stderr).to.include('synod: npm could not unpack a package (ENOSPC');
+      await shortForm(machine);
+    });
+
     row('two-terminals', async (machine) => {
       await Promise.all([machine.run('make test TEST=state/sessions'), shortForm(machine)]);
+    });
+  });
+
+  describe('serves at a terminal:', () => {
+    row('terminal', async (machine) => {
+      const [port] = await freePorts(3);
+      const makeRun = `make run ARGS='--port ${port} --log-level silent'`;
+      await machine.run('make build');
+      const terminal = machine.start("exec script --quiet --command 'bash --norc -i' /dev/null");
+      terminal.write(`${makeRun}; echo code=$?\n`);
+      await terminal.printed('stdout', /^ready/m);
+      terminal.write('\x03');
+      await terminal.printed('stdout', /code=0/);
+      terminal.write(`${makeRun} &\n`);
+      await terminal.printed('stdout', /code=0[^]*^ready/m);
+      terminal.write('kill -9 $(pgrep --session 0)\n');
+      await terminal.exited;
     });
   });
 
