@@ -1,6 +1,12 @@
 import type { KeyValueStateMachine } from '../state/machine.js';
 import type { Incarnation, ReplicaId, Slot } from '../replicated-log/ids.js';
-import { isSettled, latestEpoch, leavingReplicas, type Membership } from '../replicated-log/membership.js';
+import {
+  isSettled,
+  joiningReplicas,
+  latestEpoch,
+  leavingReplicas,
+  type Membership,
+} from '../replicated-log/membership.js';
 import type { PeerRegistry, RefusalCause } from '../replicated-log/peer-registry.js';
 import type { LogStatus, ReplicatedLog } from '../replicated-log/replicated-log.js';
 import type { DataDirectory } from './directory/data-directory.js';
@@ -40,6 +46,8 @@ export interface VotersStatus {
   readonly isSettled: boolean;
   /** Former voters, which are needed with their disks until the change has ended (R18). */
   readonly leaving: readonly ReplicaId[];
+  /** Those of `ids` that the change under way adds. They are listed as learners until it has ended. */
+  readonly joining: readonly ReplicaId[];
   /** Id of the next replica that joins. */
   readonly nextId: number;
   /** Silence after which a learner replaces a voter; 0 for never. */
@@ -173,6 +181,7 @@ function votersStatus(membership: Membership): VotersStatus {
   const leaving = leavingReplicas(membership);
   return {
     ...{ epoch: number, firstSlot, ids: voters, leaving },
+    joining: joiningReplicas(membership),
     isSettled: isSettled(membership),
     nextId: membership.nextId,
     replaceAfterMs: membership.replaceAfterMs ?? 0,

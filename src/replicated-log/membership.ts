@@ -181,6 +181,10 @@ export const neededReplicas = ({ epochs }: Membership): readonly ReplicaId[] => 
 export const leavingReplicas = (membership: Membership): readonly ReplicaId[] =>
   neededReplicas(membership).filter((id) => !latestEpoch(membership).voters.includes(id));
 
+/** The new voters, which cannot make up for a failure until the change under way is settled. */
+export const joiningReplicas = (membership: Membership): readonly ReplicaId[] =>
+  latestEpoch(membership).voters.filter((id) => membership.epochs.some(({ voters }) => !voters.includes(id)));
+
 export const isSettled = ({ epochs }: Pick<Membership, 'epochs'>): boolean => epochs.length === 1;
 
 /** The URLs at which a replica is to be reached; undefined if the log has only its address. */

@@ -33,10 +33,11 @@ const viewToWire = ({ primary, backup, isAcknowledged, ...view }: ViewStatus): V
   acknowledged: isAcknowledged,
 });
 
-const votersToWire = ({ ids, leaving, isSettled, ...voters }: VotersStatus): VotersMessage => ({
+const votersToWire = ({ ids, leaving, joining, isSettled, ...voters }: VotersStatus): VotersMessage => ({
   ...voters,
   replicaIds: [...ids],
   leaving: [...leaving],
+  joining: [...joining],
   settled: isSettled,
 });
 

@@ -1,3 +1,4 @@
+import { listedVoters } from './listed-voters.js';
 import type { EndpointStatus, ReachableStatus } from './report.js';
 
 /** A member of a cluster with voters, according to all replicas that have answered. */
@@ -5,7 +6,10 @@ export interface MemberState {
   readonly id: number;
   /** The address for clients; null if no replica has received it. */
   readonly address: string | null;
+  /** During a change of the voters, whether it was one before. */
   readonly isVoter: boolean;
+  /** Whether it is a voter once the change under way, if any, is settled. */
+  readonly isNextVoter: boolean;
   /** Undefined if the member has not answered. */
   readonly report: ReachableStatus | undefined;
   /** Time since any other replica received a message from it; null if none has. */
@@ -29,8 +33,9 @@ export function membersOf(statuses: readonly EndpointStatus[]): MemberState[] {
   const answers = answersOf(statuses);
   const newest = newestOf(answers);
   if (newest === undefined) return [];
-  const voters = newest.voters?.ids ?? newest.peers.map(({ id }) => id);
-  const ids = new Set([...voters, ...newest.peers.map(({ id }) => id)]);
+  const nextVoters = newest.voters?.ids ?? newest.peers.map(({ id }) => id);
+  const voters = newest.voters === null ? nextVoters : listedVoters(newest.voters);
+  const ids = new Set([...nextVoters, ...newest.peers.map(({ id }) => id)]);
   return [...ids]
     .sort((a, b) => a - b)
     .map((id) => {
@@ -41,6 +46,7 @@ export function membersOf(statuses: readonly EndpointStatus[]): MemberState[] {
         id,
         address: report?.address ?? asPeer.find(({ address }) => address !== null)?.address ?? null,
         isVoter: voters.includes(id),
+        isNextVoter: nextVoters.includes(id),
         report,
         silentMs: silences.length === 0 ? null : Math.min(...silences),
       };

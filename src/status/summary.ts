@@ -93,12 +93,12 @@ export function summarize(statuses: readonly EndpointStatus[]): Summary {
 }
 
 function outageOf(members: readonly MemberState[]): Summary | undefined {
-  const voters = members.filter(({ isVoter }) => isVoter);
+  const voters = members.filter(({ isNextVoter }) => isNextVoter);
   const count = voters.length;
   const majority = majorityOf(count);
   const running = voters.filter((voter) => isRunning(voter, members));
-  if (running.length < majority)
-    return outage('no-majority', count, lostMajority(voters, running, isInMemory(members)));
+  const lost = withoutMajority(voters, members);
+  if (lost !== undefined) return lost;
   const full = running.filter(hasFullDisk);
   if (running.length - full.length < majority) {
     const advice = `Free up disk space on ${nameReplicas(full)}. Writes then resume automatically.`;
@@ -108,6 +108,9 @@ function outageOf(members: readonly MemberState[]): Summary | undefined {
   const writable = running.filter((voter) => !hasFullDisk(voter) && !hasHangingDisk(voter));
   if (hang !== undefined && writable.length < majority) return outage(hang.state, count, hang.detail);
   if (members.some(({ report }) => report?.serving)) return undefined;
+  const formerVoters = members.filter(({ isVoter }) => isVoter);
+  const lostDuringChange = withoutMajority(formerVoters, members);
+  if (lostDuringChange !== undefined) return lostDuringChange;
   if (mayFail(running, majority, areLinked) < 0) {
     const fact = `${running.length} of ${count} replicas are running, but no ${majority} of them can reach each other.`;
     return outage(
@@ -125,6 +128,12 @@ function outageOf(members: readonly MemberState[]): Summary | undefined {
     );
   }
   return outage('trouble', count, trouble(members, members)?.detail ?? 'The replicas are catching up.');
+}
+
+function withoutMajority(voters: readonly MemberState[], all: readonly MemberState[]): Summary | undefined {
+  const running = voters.filter((voter) => isRunning(voter, all));
+  if (running.length >= majorityOf(voters.length)) return undefined;
+  return outage('no-majority', voters.length, lostMajority(voters, running, isInMemory(all)));
 }
 
 function lostMajority(
@@ -155,10 +164,15 @@ const canVote = ({ report }: MemberState): boolean =>
       report.trouble,
     ));
 
+const toleratedFailures = (voters: readonly MemberState[]): number =>
+  Math.max(0, mayFail(voters.filter(canVote), majorityOf(voters.length), areLinked));
+
 function summarizeService(members: readonly MemberState[], newest: ReachableStatus): Summary {
   const voters = members.filter(({ isVoter }) => isVoter);
   const serving = voters.filter(serves).length;
-  const tolerated = Math.max(0, mayFail(voters.filter(canVote), majorityOf(voters.length), areLinked));
+  const nextVoters = members.filter(({ isNextVoter }) => isNextVoter);
+  // A change needs a majority of the former voters, and one of the new voters (R18).
+  const tolerated = Math.min(toleratedFailures(voters), toleratedFailures(nextVoters));
   const { state, detail } = worstFinding(members) ?? withoutFinding(members, newest);
   const isUnknown = voters.some((voter) => voter.report === undefined && isRunning(voter, members));
   const replicas = voters.length === 1 ? 'replica' : 'replicas';

@@ -64,6 +64,7 @@ export const replicaReport = (id: number, changes: Partial<ReachableStatus> = {}
     ids: [1, 2, 3],
     settled: true,
     leaving: [],
+    joining: [],
     replaceAfterMs: 0,
     nextId: 4,
   },

@@ -14,6 +14,7 @@ import { addressOfUrl, schemeOfUrl, sortedUrls, urlWith } from '../../replicated
 import { CallError } from '../../rpc/call-error.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import { stateVersionOf } from '../../state/versions.js';
+import { listedVoters } from '../../status/listed-voters.js';
 import { memberErrors, notOffered } from './errors.js';
 import { Headers, memberNumber } from './header.js';
 
@@ -83,7 +84,8 @@ export class ClusterApi {
   async memberPromote({ ID }: Pick<Member, 'ID'>, signal: CancelSignal): Promise<Answer> {
     const { id, isLearner } = this.#find(ID);
     if (!isLearner) throw memberErrors.notLearner();
-    return await this.#change({ add: [id], remove: [] }, signal);
+    await this.#operations.promote(id, signal);
+    return this.#answer();
   }
 
   async memberRemove({ ID }: Pick<Member, 'ID'>, signal: CancelSignal): Promise<Answer> {
@@ -186,7 +188,7 @@ export class ClusterApi {
 }
 
 export const isLearner = (voters: VotersStatus | undefined, id: number): boolean =>
-  voters !== undefined && ![...voters.ids, ...voters.leaving].some((voter) => voter === id);
+  voters !== undefined && !listedVoters(voters).includes(id);
 
 const needsUpgrade = (action: string): CallError =>
   new CallError({

@@ -73,8 +73,8 @@ function memberOf({ members, nextId }: MembersReport, id: number): MemberReport 
 }
 
 /** @throws CommandFailure */
-function onlyLearner({ members }: MembersReport): MemberReport {
-  const learners = members.filter(({ part }) => part === 'learner');
+function onlyLearner({ members, joining }: MembersReport): MemberReport {
+  const learners = members.filter(({ id, part }) => part === 'learner' && !joining.includes(id));
   const candidates = learners.some(({ inContact }) => inContact)
     ? learners.filter(({ inContact }) => inContact)
     : learners;

@@ -1,4 +1,5 @@
 import { printable } from '../../runtime/printable.js';
+import { listedVoters } from '../../status/listed-voters.js';
 import { majorityOf } from '../../status/quorum.js';
 import type { EndpointStatus, PeerReport, ReachableStatus, VotersReport } from '../../status/report.js';
 import { counted, formatDuration } from '../format.js';
@@ -6,7 +7,7 @@ import { alignColumns, joinLines } from '../layout.js';
 
 export interface MemberReport {
   readonly id: number;
-  /** `leaving`: a former voter, which is needed with its directory until the change of the voters has ended. */
+  /** Until a change of the voters has ended, a new voter is a `learner`, and a former one is `leaving` and needed with its directory. */
   readonly part: 'voter' | 'learner' | 'leaving';
   /** The address for clients; null if it is not known. */
   readonly address: string | null;
@@ -51,7 +52,7 @@ export function membersIn(statuses: readonly EndpointStatus[]): MembersReport | 
 
 function memberOf(
   { id: observer, applied }: ReachableStatus,
-  { ids, leaving }: VotersReport,
+  voters: VotersReport,
   {
     id,
     address,
@@ -66,7 +67,7 @@ function memberOf(
   const isUnknown = lastHeardMsAgo === null && !isObserver;
   return {
     id,
-    part: ids.includes(id) ? 'voter' : leaving.includes(id) ? 'leaving' : 'learner',
+    part: partOf(id, voters),
     address,
     peerAddress,
     inContact: isObserver || inContact || (lastHeardMsAgo ?? Infinity) <= silentAfterMs,
@@ -74,6 +75,11 @@ function memberOf(
     behindSlots: isUnknown ? null : Math.max(0, (applied ?? -1) - (appliedThere ?? -1)),
     unreachableReason,
   };
+}
+
+function partOf(id: number, voters: VotersReport): MemberReport['part'] {
+  if (voters.leaving.includes(id)) return 'leaving';
+  return listedVoters(voters).includes(id) ? 'voter' : 'learner';
 }
 
 export const hasCaughtUp = ({ inContact, behindSlots, unreachableReason }: MemberReport): boolean =>
@@ -93,14 +99,24 @@ export function namesOf(ids: readonly number[]): string {
   return ids.length < 2 ? `replica ${last}` : `replicas ${ids.slice(0, -1).join(', ')} and ${last}`;
 }
 
-export const votersInContact = ({ members }: MembersReport): number =>
-  members.filter(({ part, inContact }) => part === 'voter' && inContact).length;
+const countInContact = ({ members }: MembersReport, ids: readonly number[]): number =>
+  members.filter(({ id, inContact }) => ids.includes(id) && inContact).length;
+
+export const votersInContact = (report: MembersReport): number => countInContact(report, report.ids);
+
+/** The voters that can lose fewer members. A change needs a majority of the former voters, and one of the new voters (R18). */
+function weakerVoters(report: MembersReport): readonly number[] {
+  const spareOf = (ids: readonly number[]): number => countInContact(report, ids) - majorityOf(ids.length);
+  const former = listedVoters(report);
+  return spareOf(report.ids) < spareOf(former) ? report.ids : former;
+}
 
 /** `3 voters: tolerates 1 failure`. */
 export function toleranceText(report: MembersReport): string {
-  const count = report.ids.length;
+  const ids = weakerVoters(report);
+  const count = ids.length;
   const majority = majorityOf(count);
-  const inContact = votersInContact(report);
+  const inContact = countInContact(report, ids);
   const voters = counted(count, 'voter');
   if (inContact < majority) return `${voters}: only ${inContact} reachable, ${majority} required`;
   const spare = inContact - majority;

@@ -194,8 +194,7 @@ export class MemberOperations {
     if (isOwnRemoval) this.#ownRemovals += 1;
     try {
       const epoch = await this.begin(change, signal);
-      if (!(await this.#completion.settled(epoch, leavesAtOnce, signal))) throw notComplete();
-      await this.#completion.spread(signal);
+      await this.#complete(epoch, leavesAtOnce, signal);
       return epoch;
     } catch (error) {
       // A learner is cut off by the very command that removes it, so it never gets the result of its proposal.
@@ -206,6 +205,27 @@ export class MemberOperations {
     } finally {
       if (isOwnRemoval) this.#ownRemovals -= 1;
     }
+  }
+
+  /**
+   * Makes a learner a voter. A member is listed as a learner until its promotion is settled, so this also succeeds if another call, or
+   * the cluster itself, has begun that promotion. @throws CallError
+   */
+  async promote(id: ReplicaId, signal: CancelSignal): Promise<void> {
+    const { membership } = this.#options;
+    const isAccepted = (): boolean => latestEpoch(membership()).voters.includes(id);
+    try {
+      if (!isAccepted()) await this.begin({ add: [id], remove: [] }, signal);
+    } catch (error) {
+      if (!(error instanceof CallError) || !isAccepted()) throw error;
+    }
+    await this.#complete(latestEpoch(membership()), false, signal);
+  }
+
+  /** Waits until the epoch is settled, and the peers know that. @throws CallError */
+  async #complete(epoch: Epoch, leavesAtOnce: boolean, signal: CancelSignal): Promise<void> {
+    if (!(await this.#completion.settled(epoch, leavesAtOnce, signal))) throw notComplete();
+    await this.#completion.spread(signal);
   }
 
   /**

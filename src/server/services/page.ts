@@ -9,6 +9,7 @@ import { EventLog, healthFact, leaderFacts, memberFacts, type Fact } from '../..
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { ReplicaStatus } from '../../replica/status.js';
 import type { Server } from '../../rpc/server.js';
+import { listedVoters } from '../../status/listed-voters.js';
 import { peerAddressBeside } from '../addresses.js';
 import type { CallCounters } from '../monitoring/call-counters.js';
 import { trialOf } from '../monitoring/trial.js';
@@ -60,7 +61,7 @@ function factsOf({ id, serving, leader, peers, voters, storage, view }: ReplicaS
       : [{ subject: 'leader', kind: 'leader', text: `${view.primary} is now the primary.` } as const]),
     ...memberFacts(
       peers.map((peer) => peer.id),
-      voters?.ids ?? [],
+      voters === undefined ? [] : listedVoters(voters),
     ),
   ];
 }

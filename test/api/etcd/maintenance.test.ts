@@ -17,7 +17,7 @@ import { WatchedStore } from './watched-store.js';
 const inMemory = {
   ...{ id: 1, clusterId: 'c', serving: true, stateVersion: 5, peers: [] },
   log: { heldBytes: 0 },
-  voters: { ids: [1], leaving: [] },
+  voters: { ids: [1], leaving: [], joining: [] },
 };
 
 describe('the Maintenance service', () => {
@@ -80,12 +80,17 @@ describe('the Maintenance service', () => {
 
   it('reports a learner, but not a voter that is leaving', () => {
     const isLearner = (ids: number[], leaving: number[]): boolean =>
-      apiWith({ voters: { ids, leaving } }).status().isLearner;
+      apiWith({ voters: { ids, leaving, joining: [] } }).status().isLearner;
     expect([isLearner([2], []), isLearner([1, 2], []), isLearner([2], [1])]).to.deep.equal([
       true,
       false,
       false,
     ]);
+  });
+
+  it('reports a new voter as a learner until the change is settled', () => {
+    const voters = { ids: [1, 2], leaving: [], joining: [1] };
+    expect(apiWith({ voters }).status().isLearner).to.equal(true);
   });
 
   it('reports the state version as the storage version', () => {

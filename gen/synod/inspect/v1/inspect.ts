@@ -189,6 +189,8 @@ export interface Voters {
   nextId: number;
   /** Time without contact after which a learner replaces a voter; 0 for never. */
   replaceAfterMs: number;
+  /** Those of replica_ids that the change under way adds. They are listed as learners until it completes. */
+  joining: number[];
 }
 
 /** View is the current view of a server with the primary-backup engine. */
@@ -1143,7 +1145,16 @@ export const ActivitySample: MessageFns<ActivitySample> = {
 };
 
 function createBaseVoters(): Voters {
-  return { epoch: 0, firstSlot: 0, replicaIds: [], settled: false, leaving: [], nextId: 0, replaceAfterMs: 0 };
+  return {
+    epoch: 0,
+    firstSlot: 0,
+    replicaIds: [],
+    settled: false,
+    leaving: [],
+    nextId: 0,
+    replaceAfterMs: 0,
+    joining: [],
+  };
 }
 
 export const Voters: MessageFns<Voters> = {
@@ -1176,6 +1187,13 @@ export const Voters: MessageFns<Voters> = {
     }
     if (message.replaceAfterMs !== 0) {
       writer.uint32(56).uint32(message.replaceAfterMs);
+    }
+    if (message.joining.length !== 0) {
+      writer.uint32(66).fork();
+      for (const v of message.joining) {
+        writer.uint64(v);
+      }
+      writer.join();
     }
     return writer;
   },
@@ -1268,6 +1286,24 @@ export const Voters: MessageFns<Voters> = {
 
             message.replaceAfterMs = reader.uint32();
             continue;
+          }
+          case 8: {
+            if (tag === 64) {
+              message.joining.push(longToNumber(reader.uint64()));
+
+              continue;
+            }
+
+            if (tag === 66) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.joining.push(longToNumber(reader.uint64()));
+              }
+
+              continue;
+            }
+
+            break;
           }
         }
         if ((tag & 7) === 4 || tag === 0) {
