@@ -15,6 +15,7 @@ import type { Result } from '../state/operation.js';
 import { ReadView } from '../state/read-view.js';
 import { withMembership } from '../state/versions.js';
 import { KeyValueFrontend } from './frontend.js';
+import { ReadProbe } from './read-probe.js';
 import type { RequestQueue } from './request-queue.js';
 import type { BackendIdentity, ServiceBackend } from './service-backend.js';
 import { readyToSave, snapshotChunks } from './snapshots/provider.js';
@@ -56,6 +57,7 @@ export class PrimaryBackupServer implements ServiceBackend {
   readonly replica: PrimaryBackupReplica<Result, KeyValueStateMachine>;
   readonly #options: PrimaryBackupServerOptions;
   readonly frontend: KeyValueFrontend;
+  readonly readProbe: ReadProbe;
   readonly #closing = new AbortController();
 
   constructor(options: PrimaryBackupServerOptions) {
@@ -90,6 +92,15 @@ export class PrimaryBackupServer implements ServiceBackend {
       clusterId: () => this.replica.membership.viewService,
       clock: options.clock,
       random: options.random,
+      closing: this.#closing.signal,
+    });
+    this.readProbe = new ReadProbe({
+      // Only the primary has a barrier. The other servers pass reads on through its log, and a probe must not write.
+      readBarrier: (signal) =>
+        membership.role.kind === 'primary' ? router.readBarrier(signal) : Promise.resolve(),
+      isDue: () => this.#fillsRole,
+      electionTimeoutMs: 0,
+      clock: options.clock,
       closing: this.#closing.signal,
     });
   }
@@ -133,8 +144,12 @@ export class PrimaryBackupServer implements ServiceBackend {
     yield* snapshotChunks(this.replica.state, this.#options.clock);
   }
 
-  /** Whether the primary accepts requests, the backup has the state, or an idle server can pass requests on. */
   get serving(): boolean {
+    return this.#fillsRole && this.readProbe.trouble === '';
+  }
+
+  /** Whether the primary accepts requests, the backup has the state, or an idle server can pass requests on. */
+  get #fillsRole(): boolean {
     const { role, view, unavailableReason } = this.replica.membership;
     if (this.#closing.signal.aborted) return false;
     switch (role.kind) {
@@ -174,7 +189,7 @@ export class PrimaryBackupServer implements ServiceBackend {
       storage: undefined,
       agreedCheckpoint: undefined,
       digestChecks: undefined,
-      trouble: unavailableReason,
+      trouble: unavailableReason || (this.#fillsRole ? this.readProbe.trouble : ''),
       digest: Buffer.from(state.digest()).toString('hex'),
       view: this.#viewStatus(),
       voters: undefined,

@@ -45,6 +45,7 @@ import { memoryPlanOf, newState, registryOf } from './opening.js';
 import { PendingRenewals } from './pending-renewals.js';
 import { actingReplica, precedenceOf } from './precedence.js';
 import { countNewQuotas } from './quota-counting.js';
+import { ReadProbe } from './read-probe.js';
 import type { CommonLink, ReplicaOptions, ReplicaSettings } from './replica-options.js';
 import type { RequestQueue } from './request-queue.js';
 import type { BackendIdentity, Space } from './service-backend.js';
@@ -88,6 +89,7 @@ export class Replica<Opened extends Engine = Engine> {
   readonly diskHealth: DiskHealth;
   readonly memoryPlan: MemoryPlan;
   readonly loneFounder: LoneFounder;
+  readonly readProbe: ReadProbe;
   /** A problem for the status that does not keep the replica from serving; empty if there is none. */
   warning = (): string => '';
   readonly #settings: ReplicaSettings;
@@ -195,7 +197,14 @@ export class Replica<Opened extends Engine = Engine> {
     this.handover = new Handover(registry.me, this.engine, clock);
     const [{ log }, closing] = [this.engine, shareable(this.#closing.signal)];
     const shared = { registry, links, state, divergenceDetector, log };
-    const turns = { precedence: this.#precedence, isServing: () => this.serving, clock };
+    const turns = { precedence: this.#precedence, isServing: () => this.#participates, clock };
+    this.readProbe = new ReadProbe({
+      readBarrier: (signal) => log.readBarrier(signal),
+      isDue: () => this.#participates,
+      electionTimeoutMs: settings.electionTimeoutMs,
+      clock,
+      closing,
+    });
     this.group = new LocalGroup({
       ...shared,
       settings,
@@ -324,7 +333,7 @@ export class Replica<Opened extends Engine = Engine> {
     });
     void maintainLimits({
       ...{ settings: this.#settings, state: this.#state, registry: this.registry, log: this.engine.log },
-      ...{ isServing: () => this.serving, precedence: this.#precedence },
+      ...{ isServing: () => this.#participates, precedence: this.#precedence },
       ...{ helloProtocol: this.helloProtocol, closing: this.#closing.signal },
     });
   }
@@ -455,8 +464,20 @@ export class Replica<Opened extends Engine = Engine> {
     return this.#snapshots.provider;
   }
 
-  /** Whether requests to this replica can succeed now. */
+  /** Whether requests to this replica can succeed now. Every signal of readiness reports this. */
   get serving(): boolean {
+    return this.#participates && this.#readTrouble === '';
+  }
+
+  /** A trial is closed to clients, so slow reads must not take the replica away from the import. */
+  get #readTrouble(): string {
+    const { isImporting, source } = this.#state.administration;
+    const isTrial = isImporting && source?.isMove === false;
+    return isTrial ? '' : this.readProbe.trouble;
+  }
+
+  /** Whether this replica takes part in a cluster that can execute requests. Its own duties need no more, and go on if reads are slow. */
+  get #participates(): boolean {
     if (this.#closing.signal.aborted || this.#isSuspended) return false;
     if (this.diskHealth.isHanging) return false;
     return this.#voteGuard.canVote && this.#outage() === '';
@@ -484,7 +505,7 @@ export class Replica<Opened extends Engine = Engine> {
       directory: this.#settings.directory,
       agreedCheckpoint: this.#divergenceDetector.agreed,
       digestChecks: { ...this.#divergenceDetector.checks },
-      unavailableReason: this.#unavailableReason() || this.warning(),
+      unavailableReason: this.#unavailableReason() || this.#readTrouble || this.warning(),
     });
   }
 

@@ -62,6 +62,7 @@ export async function runPrimaryBackup(config: PrimaryBackupConfig): Promise<Run
       heartbeatIntervalMs: pingIntervalMs,
     });
     replica.start();
+    replica.readProbe.start();
     logger.info('listening', 'listening', { address, peerAddress, viewService });
     return runningReplica(id, address, peerAddress, replica, close);
   } catch (error) {

@@ -114,6 +114,7 @@ export async function runReplica(config: ReplicaConfig): Promise<VotingReplica> 
       },
     });
     replica.start();
+    replica.readProbe.start();
     await replica.loneFounder.listen();
     new RelayKeeper({
       replica,

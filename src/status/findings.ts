@@ -2,6 +2,7 @@ import {
   areLinked,
   hasFullDisk,
   hasHangingDisk,
+  hasSlowReads,
   isCatchingUp,
   leaderOf,
   type MemberState,
@@ -112,6 +113,13 @@ export const diskHangs: Check = (members) => {
   return report && { state: 'trouble', detail: `Replica ${report.id}: ${report.trouble}. ${advice}` };
 };
 
+/** Such a replica may look as if it were catching up, but it can fall further behind for as long as the load lasts. */
+export const slowReads: Check = (members) => {
+  const report = members.find(hasSlowReads)?.report;
+  const advice = 'If this lasts, check its network and its disk, or reduce the writes.';
+  return report && { state: 'trouble', detail: `Replica ${report.id}: ${report.trouble}. ${advice}` };
+};
+
 /** A replica in a trial is meant to be closed to clients. */
 export const isUntroubled = ({ trouble, trial }: ReachableStatus): boolean =>
   trouble === '' || (trial !== null && trouble.startsWith('closed to clients'));
@@ -184,6 +192,7 @@ export function worstFinding(all: readonly MemberState[]): Finding | undefined {
       diskHangs,
       cutOff,
       diskFull,
+      slowReads,
       trouble,
       linkCut,
       catchingUp,

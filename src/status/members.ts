@@ -88,6 +88,9 @@ export const isCatchingUp = ({ applied, peers, trouble }: ReachableStatus): bool
   trouble.includes('fetches a snapshot') ||
   peers.some((peer) => (peer.applied ?? -1) - (applied ?? -1) > laggingSlots);
 
+export const hasSlowReads = ({ report }: Pick<MemberState, 'report'>): boolean =>
+  report?.trouble.startsWith('linearizable reads take longer') === true;
+
 export const hasHangingDisk = ({ report }: Pick<MemberState, 'report'>): boolean =>
   report?.trouble.startsWith('the disk hangs') === true;
 

@@ -4,6 +4,7 @@ import {
   isRunning,
   isUntroubled,
   nameReplicas,
+  slowReads,
   trouble,
   worstFinding,
   type Finding,
@@ -127,7 +128,8 @@ function outageOf(members: readonly MemberState[]): Summary | undefined {
       'A leader election is in progress.',
     );
   }
-  return outage('trouble', count, trouble(members, members)?.detail ?? 'The replicas are catching up.');
+  const finding = slowReads(members, members) ?? trouble(members, members);
+  return outage('trouble', count, finding?.detail ?? 'The replicas are catching up.');
 }
 
 function withoutMajority(voters: readonly MemberState[], all: readonly MemberState[]): Summary | undefined {
@@ -155,12 +157,12 @@ function lostMajority(
 const serves = ({ report }: MemberState): boolean =>
   report?.serving === true && !hasFullDisk({ report }) && !isCatchingUp(report);
 
-/** A replica that lacks a leader or a majority, or that only rejects its clients, can still vote; one with any other trouble may not. */
+/** A replica that lacks a leader or a majority, or that only rejects or delays its clients, can still vote; one with any other trouble may not. */
 const canVote = ({ report }: MemberState): boolean =>
   report !== undefined &&
   !hasFullDisk({ report }) &&
   (isUntroubled(report) ||
-    /^no (leader|contact)|^the backup directory|^closed to clients|^this group waits|fetches a snapshot/.test(
+    /^no (leader|contact)|^the backup directory|^closed to clients|^this group waits|fetches a snapshot|linearizable read/.test(
       report.trouble,
     ));
 

@@ -15,6 +15,7 @@ const storage = {
 };
 const full = { storage: { ...storage, hasSpace: false }, trouble: 'the disk is full' };
 const isolated = { serving: false, trouble: 'no contact with a majority of the replicas' };
+const slowReads = { serving: false, trouble: 'linearizable reads take longer than 5.2 s' };
 
 const trial = {
   lagRevisions: 0,
@@ -95,6 +96,20 @@ const cases: [name: string, answers: ReachableStatus[], start: string][] = [
     'a frozen cluster',
     cluster({ all: { trouble: 'closed to clients: `synod migrate-back` has frozen it' } }),
     'warning: 3 of 3 replicas are serving. The cluster can tolerate one failure. Replica 1: closed to clients',
+  ],
+  [
+    'a replica that is too far behind for reads',
+    cluster({
+      each: {
+        3: { ...slowReads, applied: 0, peers: [1, 2, 3].map((id) => peerReport(id, { applied: 1000 })) },
+      },
+    }),
+    'warning: 2 of 3 replicas are serving. The cluster can tolerate one failure. Replica 3: linearizable reads take longer',
+  ],
+  [
+    'slow reads at all replicas',
+    cluster({ all: slowReads }),
+    'critical: The cluster is unavailable. Replica 1: linearizable reads take longer than 5.2 s. If this lasts',
   ],
   ['repeated endpoints', [...cluster({}), ...cluster({})], 'ok: 3 of 3'],
   ['no answer', [], 'critical: No replica is responding.'],

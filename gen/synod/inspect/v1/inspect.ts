@@ -39,7 +39,7 @@ export interface GetStatusResponse {
   incarnation: string;
   /** Software version. */
   version: string;
-  /** Whether the replica has had contact with a majority within two Hello intervals. */
+  /** Whether the replica has had contact with a majority within two Hello intervals, and has recently passed a read barrier. */
   serving: boolean;
   slots: Slots | undefined;
   sessions: Sessions | undefined;
