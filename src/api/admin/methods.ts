@@ -15,6 +15,7 @@ import { everyKey } from '../../state/mvcc/key-range.js';
 import { rightsOf } from '../call/call.js';
 import type { Traits } from '../call/context.js';
 import { checkCopyAccess } from '../call/permissions.js';
+import { untimed } from '../call/untimed.js';
 import { responseStream, unary, type Method } from '../method.js';
 import type { BackupTurns } from './backup-turns.js';
 
@@ -50,9 +51,10 @@ export function adminMethods(
         }
       },
     ),
-    unary(members.change, forAdmins, async ({ add, remove, returnWhenAccepted }, { signal }) => {
+    unary(members.change, forAdmins, async ({ add, remove, returnWhenAccepted }, call) => {
       const change = { add: checkedIds(add), remove: checkedIds(remove) };
-      const epoch = await operations()[returnWhenAccepted === true ? 'begin' : 'change'](change, signal);
+      const operation = returnWhenAccepted === true ? 'begin' : 'change';
+      const epoch = await untimed(call, () => operations()[operation](change, call.signal));
       return { epoch: epoch.number, firstSlot: epoch.firstSlot, voters: [...epoch.voters] };
     }),
     unary(members.setPolicy, forAdmins, async ({ replaceAfterMs }, { signal }) => {

@@ -61,6 +61,7 @@ export function callOf(
     connection,
     signal: context.signal,
     intercept: context.intercept,
+    beginWait: context.beginWait,
     isPassedOn,
     client: context.client ?? connection,
     user: context.user ?? '',

@@ -18,6 +18,8 @@ export interface MethodContext extends Pick<Origin, 'user' | 'client' | 'inflow'
   readonly isAnonymous?: boolean;
   /** Wraps the requests that the call makes to the replica, for tracing. */
   readonly intercept?: ((frontend: Frontend) => Frontend) | undefined;
+  /** Stops the clock of the call for the metrics, and returns a function that starts it again. See `untimed`. */
+  readonly beginWait?: (() => () => void) | undefined;
 }
 
 export interface StreamContext extends MethodContext {

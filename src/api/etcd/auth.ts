@@ -16,6 +16,7 @@ import { Unidentified } from '../access/unidentified.js';
 import { barrier, frontendFor, rightsOf, type Call } from '../call/call.js';
 import type { Traits } from '../call/context.js';
 import { changeTask, unchanged, type TaskRunner } from '../call/task.js';
+import { untimed } from '../call/untimed.js';
 import { unary, type Method } from '../method.js';
 import { authErrors, notOffered, refusalError } from './errors.js';
 import { Headers } from './header.js';
@@ -79,7 +80,8 @@ export class AuthApi {
     const { passwords, tokens } = this.#stored;
     const found = this.#auth.users.get(user);
     if (found !== undefined && found.passwordHash === undefined) throw authErrors.noPassword();
-    if (!(await passwords.matches(password, found?.passwordHash, call))) throw authErrors.wrongPassword();
+    const isCorrect = await untimed(call, () => passwords.matches(password, found?.passwordHash, call));
+    if (!isCorrect) throw authErrors.wrongPassword();
     const { users, revision } = this.#auth;
     // The password may have changed while it was checked.
     if (users.get(user)?.tokensFrom !== found?.tokensFrom) return this.#logIn({ name, password }, call);
@@ -130,7 +132,7 @@ export class AuthApi {
 
   #hash(password: string, call: Call): Promise<string> {
     if (Buffer.byteLength(password) > passwordLimitBytes) throw authErrors.longPassword();
-    return this.#stored.passwords.hash(password, call);
+    return untimed(call, () => this.#stored.passwords.hash(password, call));
   }
 
   get #auth(): Auth {

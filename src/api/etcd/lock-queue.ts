@@ -4,6 +4,7 @@ import type { Random } from '../../runtime/random.js';
 import { oneKey, withPrefix, type KeyRange } from '../../state/mvcc/key-range.js';
 import { revisionOf, type Version } from '../../state/mvcc/version.js';
 import type { Call } from '../call/call.js';
+import { untimed } from '../call/untimed.js';
 import type { LockCleanup } from './lock-cleanup.js';
 import type { Changed, ClaimChange, Found, LockKeys } from './lock-keys.js';
 import { SharedScans } from './shared-scans.js';
@@ -121,7 +122,8 @@ export class LockQueue {
       if (before !== undefined) {
         hasWaited = true;
         checkedVersion(own, listed, signal);
-        await this.keys.feed.nextChange([oneKey(before.key), oneKey(key)], listed.revision, signal);
+        const watched = [oneKey(before.key), oneKey(key)];
+        await untimed(call, () => this.keys.feed.nextChange(watched, listed.revision, signal));
         continue;
       }
       // This replica can be behind the others, where the lease may have ended.

@@ -9,6 +9,7 @@ import { BackupTurns } from '../admin/backup-turns.js';
 import { barrier, frontendFor, rightsOf, type Call, type CalledReplica } from '../call/call.js';
 import type { Traits } from '../call/context.js';
 import { confirmRights } from '../call/permissions.js';
+import { untimed } from '../call/untimed.js';
 import { responseStream, unary, type Method } from '../method.js';
 import { ClusterApi, type MemberSettings } from './cluster.js';
 import { alarmAction, MaintenanceApi, type AlarmCaller } from './maintenance.js';
@@ -42,8 +43,8 @@ export function operatorMethods(
     unary(maintenanceService.hashKv, localAdmin, (request, { signal }) =>
       maintenance.hashKv(request, signal),
     ),
-    unary(maintenanceService.moveLeader, admin, (request, { signal }) =>
-      maintenance.moveLeader(request, signal),
+    unary(maintenanceService.moveLeader, admin, (request, call) =>
+      untimed(call, () => maintenance.moveLeader(request, call.signal)),
     ),
     unary(maintenanceService.downgrade, localAdmin, (request) => maintenance.downgrade(request)),
     responseStream(snapshotCodec, localAdmin, async function* (_request, call) {
@@ -59,9 +60,11 @@ export function operatorMethods(
     ),
     unary(clusterService.memberAdd, admin, (request, { signal }) => cluster.memberAdd(request, signal)),
     unary(clusterService.memberUpdate, admin, (request, { signal }) => cluster.memberUpdate(request, signal)),
-    unary(clusterService.memberRemove, admin, (request, { signal }) => cluster.memberRemove(request, signal)),
-    unary(clusterService.memberPromote, admin, (request, { signal }) =>
-      cluster.memberPromote(request, signal),
+    unary(clusterService.memberRemove, admin, (request, call) =>
+      untimed(call, () => cluster.memberRemove(request, call.signal)),
+    ),
+    unary(clusterService.memberPromote, admin, (request, call) =>
+      untimed(call, () => cluster.memberPromote(request, call.signal)),
     ),
   ];
 }

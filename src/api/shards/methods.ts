@@ -23,6 +23,7 @@ import { movingShards, rootGroup } from '../../state/shards/map.js';
 import { partAt } from '../../state/shards/search.js';
 import { prefixSpan } from '../../state/shards/spans.js';
 import type { MethodContext, Traits } from '../call/context.js';
+import { untimed } from '../call/untimed.js';
 import { closedToClients } from '../call/errors.js';
 import { unary, type Method } from '../method.js';
 import { describeBalance, planByLoad } from './balance.js';
@@ -132,7 +133,7 @@ export function shardMethods(group: CalledGroup, queries: GroupQueries): Method[
   const admin: Traits = { permission: 'admin', waitsForLeader: true };
   const user: Traits = { permission: 'user' };
   return [
-    unary(service.join, admin, (request, context) => api.join(request, context)),
+    unary(service.join, admin, (request, context) => untimed(context, () => api.join(request, context))),
     unary(service.leave, admin, ({ groups }) => api.change({ $case: 'leave', value: { numbers: groups } })),
     unary(service.remove, admin, (request) => api.change({ $case: 'remove', value: request.group })),
     unary(service.allow, admin, ({ prefix, depth }) =>

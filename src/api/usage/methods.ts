@@ -9,6 +9,7 @@ import { rightsOf, type Call } from '../call/call.js';
 import type { Traits } from '../call/context.js';
 import { closedToClients } from '../call/errors.js';
 import { checkCopyAccess } from '../call/permissions.js';
+import { untimed } from '../call/untimed.js';
 import { toEtcdError } from '../etcd/errors.js';
 import { unary, type Method } from '../method.js';
 import { withVisibleQuotas } from '../quotas/status.js';
@@ -44,8 +45,9 @@ export function usageMethods(replica: ServiceBackend, queries: GroupQueries): Me
   }
   const traits: Traits = { permission: 'user', recheck: 'after-barrier', waitsForLeader: true };
   return [
-    unary(service.space, traits, (request, call) =>
-      spaceOfCluster(queries, queryOf(request, call), limitOf(request), call.signal).then(
+    unary(service.space, traits, (request, call) => {
+      const query = queryOf(request, call);
+      return untimed(call, () => spaceOfCluster(queries, query, limitOf(request), call.signal)).then(
         (space) => {
           // The scan reads the store as it changes.
           checkAccess(call);
@@ -54,12 +56,14 @@ export function usageMethods(replica: ServiceBackend, queries: GroupQueries): Me
         (error: unknown) => {
           throw toEtcdError(error);
         },
-      ),
-    ),
-    unary(service.traffic, traits, (request, call) =>
-      trafficOfCluster(queries, queryOf(request, call), limitOf(request), call.signal).then((traffic) =>
-        withVisibleQuotas(traffic, call, toBinaryString(request.prefix)),
-      ),
-    ),
+      );
+    }),
+    unary(service.traffic, traits, async (request, call) => {
+      const query = queryOf(request, call);
+      const traffic = await untimed(call, () =>
+        trafficOfCluster(queries, query, limitOf(request), call.signal),
+      );
+      return withVisibleQuotas(traffic, call, toBinaryString(request.prefix));
+    }),
   ];
 }

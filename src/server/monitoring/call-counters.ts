@@ -1,10 +1,11 @@
 import { status } from '@grpc/grpc-js';
-import type { CallObserver } from '../../grpc-server/call.js';
+import type { CallObserver, ServerCall } from '../../grpc-server/call.js';
 import type { OperationObserver } from '../../api/kv/pipeline.js';
 import type { Method } from '../../api/method.js';
 import { countRequest } from '../../nodejs/load.js';
 import { toCallError } from '../../rpc/call-error.js';
 import { durationBoundsMs, Histogram } from '../../runtime/histogram.js';
+import { CallWaits } from './call-waits.js';
 
 const statusCodes = 17;
 
@@ -15,6 +16,8 @@ export class MethodCounters implements CallObserver {
   /** Calls that have ended, indexed by the status code of gRPC. */
   readonly ended = new Float64Array(statusCodes);
   readonly durationsMs = new Histogram();
+  /** Undefined until a call waits, so that the other methods need no lookup. */
+  waits: CallWaits | undefined;
 
   constructor(
     readonly service: string,
@@ -27,9 +30,10 @@ export class MethodCounters implements CallObserver {
     return performance.now();
   }
 
-  onEnd(code: number, startMs: number): void {
+  onEnd(code: number, startMs: number, call?: ServerCall): void {
     this.ended[code] = (this.ended[code] ?? 0) + 1;
-    this.durationsMs.record(performance.now() - startMs);
+    const waitedMs = call === undefined ? 0 : (this.waits?.totalMs(call) ?? 0);
+    this.durationsMs.record(performance.now() - startMs - waitedMs);
   }
 }
 
@@ -50,6 +54,7 @@ const writing = /^(Pipeline\.)?(Put|Append|PutHash|DeleteRange|Txn)$/;
 /** Counts the calls of clients by method and status code. */
 export class CallCounters {
   readonly #methods: MethodCounters[] = [];
+  readonly #byPath = new Map<string, MethodCounters>();
   readonly #reads: MethodCounters[] = [];
   readonly #writes: MethodCounters[] = [];
 
@@ -62,6 +67,7 @@ export class CallCounters {
     const [, service = '', method = ''] = path.split('/');
     const counters = new MethodCounters(service, method);
     this.#methods.push(counters);
+    this.#byPath.set(path, counters);
     if (reading.test(method)) this.#reads.push(counters);
     if (writing.test(method)) this.#writes.push(counters);
     return counters;
@@ -76,6 +82,14 @@ export class CallCounters {
       onEnd: (kind, outcome, startMs) =>
         byKind[kind].onEnd(outcome instanceof Error ? status[toCallError(outcome).code] : status.OK, startMs),
     };
+  }
+
+  /** Stops the clock of a call, and returns a function that starts it again. */
+  beginWait(call: Pick<ServerCall, 'path'>): () => void {
+    const counters = this.#byPath.get(call.path);
+    if (counters === undefined) return () => undefined;
+    counters.waits ??= new CallWaits();
+    return counters.waits.begin(call);
   }
 
   /** The transport does not know which of the methods with one request have a stream of responses. */

@@ -114,6 +114,7 @@ export async function serveClientServices(
     leader: () => replica.leaderAddress,
     members: () => replica.membersHash,
     interceptFor: tracing?.interceptFor,
+    beginWait: (call) => calls.beginWait(call),
   });
   const { status, page } = statusAndPage({ ...pageSetting, server, replica, access, table, calls });
   mount(server, [statusMethod(status)], { access });

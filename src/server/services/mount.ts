@@ -17,13 +17,15 @@ export interface MountOptions extends Omit<HandlerHooks, 'receiveLimitBytes' | '
   readonly access: AccessControl | undefined;
   /** Returns `MethodContext.intercept` for a call. */
   readonly interceptFor?: ((call: CallContext['call']) => MethodContext['intercept']) | undefined;
+  /** Serves as `MethodContext.beginWait` of each call. */
+  readonly beginWait?: (call: CallContext['call']) => () => void;
 }
 
 const encoded = (encode: EncodeStreamed): Streamed => encode();
 
 /** Serves methods over gRPC, and returns their table. */
 export function mount(server: Server, methods: readonly Method[], options: MountOptions): MethodTable {
-  const { access, interceptFor, leader, ...reports } = options;
+  const { access, interceptFor, beginWait, leader, ...reports } = options;
   const contextOf = ({ call, signal }: CallContext): MethodContext => ({
     metadata: call.metadata,
     connection: call.socket,
@@ -31,6 +33,7 @@ export function mount(server: Server, methods: readonly Method[], options: Mount
     inflow: call.uploads,
     deadline: call.timeLimit,
     intercept: interceptFor?.(call),
+    beginWait: beginWait && (() => beginWait(call)),
   });
   const table = new MethodTable(methods, access);
   for (const method of table.methods) {
