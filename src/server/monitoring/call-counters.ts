@@ -4,10 +4,15 @@ import type { OperationObserver } from '../../api/kv/pipeline.js';
 import type { Method } from '../../api/method.js';
 import { countRequest } from '../../nodejs/load.js';
 import { toCallError } from '../../rpc/call-error.js';
+import { requestedCluster } from '../../rpc/metadata.js';
 import { durationBoundsMs, Histogram } from '../../runtime/histogram.js';
 import { CallWaits } from './call-waits.js';
 
 const statusCodes = 17;
+
+/** A new clerk asks for the id of the cluster with a call that is refused, and finds the id in the refusal. */
+const asksForClusterId = (code: status, call: ServerCall | undefined): boolean =>
+  code === status.FAILED_PRECONDITION && call !== undefined && requestedCluster(call.metadata) === '';
 
 /** Counts the calls of one method since the start. */
 export class MethodCounters implements CallObserver {
@@ -15,6 +20,8 @@ export class MethodCounters implements CallObserver {
   started = 0;
   /** Calls that have ended, indexed by the status code of gRPC. */
   readonly ended = new Float64Array(statusCodes);
+  /** Calls that have asked for the id of the cluster. They count as OK, because etcd's alerts would take their code for a failure. */
+  clusterIdRequests = 0;
   readonly durationsMs = new Histogram();
   /** Undefined until a call waits, so that the other methods need no lookup. */
   waits: CallWaits | undefined;
@@ -31,7 +38,10 @@ export class MethodCounters implements CallObserver {
   }
 
   onEnd(code: number, startMs: number, call?: ServerCall): void {
-    this.ended[code] = (this.ended[code] ?? 0) + 1;
+    const isClusterIdRequest = asksForClusterId(code, call);
+    if (isClusterIdRequest) this.clusterIdRequests += 1;
+    const countedCode = isClusterIdRequest ? status.OK : code;
+    this.ended[countedCode] = (this.ended[countedCode] ?? 0) + 1;
     const waitedMs = call === undefined ? 0 : (this.waits?.totalMs(call) ?? 0);
     this.durationsMs.record(performance.now() - startMs - waitedMs);
   }
@@ -112,7 +122,8 @@ export class CallCounters {
 
   totals(): OperationTotals {
     const totals = { reads: 0, writes: 0, writeDurations: [0, ...durationBoundsMs].fill(0) };
-    for (const { ended } of this.#reads) totals.reads += ended[status.OK] ?? 0;
+    for (const { ended, clusterIdRequests } of this.#reads)
+      totals.reads += (ended[status.OK] ?? 0) - clusterIdRequests;
     for (const { started, ended, durationsMs } of this.#writes) {
       if (started === 0) continue;
       totals.writes += ended[status.OK] ?? 0;
