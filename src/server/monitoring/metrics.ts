@@ -64,8 +64,14 @@ const codeNames = (
 /** Reported from 0 on, because `rate` misses the first value of a series. */
 const usualCodes = ['OK', 'DeadlineExceeded', 'ResourceExhausted', 'Internal', 'Unavailable'];
 
+/** Reported before their first call, so that the dashboards have data for an idle cluster. All methods would be too many series. */
+const usualMethods = ['Range', 'Put', 'DeleteRange', 'Txn', 'Watch', 'LeaseKeepAlive'];
+
+const isReported = ({ service, method, started }: MethodCounters): boolean =>
+  started > 0 || (service.startsWith('etcdserverpb.') && usualMethods.includes(method));
+
 function callMetrics({ methods }: CallCounters): Family[] {
-  const used = methods.filter(({ started }) => started > 0);
+  const used = methods.filter(isReported);
   const labels = ({ service, method, type }: MethodCounters) => ({
     grpc_service: service,
     grpc_method: method,
@@ -89,7 +95,7 @@ function callMetrics({ methods }: CallCounters): Family[] {
     ),
     histogram(
       'grpc_server_handling_seconds',
-      'Latency of client RPCs.',
+      'Latency of client RPCs, without intended waits such as that for a lock.',
       used.map((method) => [labels(method), method.durationsMs]),
     ),
   ];
