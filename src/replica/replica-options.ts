@@ -15,6 +15,7 @@ import type { RenewalLink } from './pending-renewals.js';
 import type { LogLimits } from './snapshots/compactor.js';
 import type { SnapshotLink } from './snapshots/transfer.js';
 import type { LogObserver } from '../replicated-log/observer.js';
+import type { CommitObserver } from './state-file/keeper.js';
 
 /** Peer calls that do not depend on the engine. */
 export type CommonLink = HelloLink & SnapshotLink & RenewalLink;
@@ -92,6 +93,7 @@ export interface ReplicaSettings {
   readonly random: Random;
   readonly logger: Logger;
   readonly observer?: LogObserver | undefined;
+  readonly commitObserver?: CommitObserver | undefined;
   readonly onApplied?: ApplyObserver;
   /** Called at named points; tests crash the process there. */
   readonly trace?: (event: string) => void;

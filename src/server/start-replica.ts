@@ -205,6 +205,7 @@ const settingsOf = (
   random: realRandom,
   logger,
   observer: monitoring.times,
+  commitObserver: monitoring.commits,
   ...(trace && { trace }),
   onFailure,
 });

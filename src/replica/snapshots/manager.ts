@@ -10,7 +10,7 @@ import { stateFileDamage } from '../directory/recovery.js';
 import type { DivergenceDetector } from '../divergence.js';
 import type { Hello } from '../membership/handshake.js';
 import { defaultStateMemoryBytes } from '../state-file/incoming.js';
-import { StateKeeper } from '../state-file/keeper.js';
+import { StateKeeper, type CommitObserver } from '../state-file/keeper.js';
 import { scrubRegularly } from '../state-file/scrub.js';
 import { Backlog } from './backlog.js';
 import { LogCompactor, type CompactorStorage, type LogLimits } from './compactor.js';
@@ -30,6 +30,7 @@ export interface SnapshotManagerOptions {
   readonly storage: CompactorStorage | undefined;
   readonly limits: LogLimits;
   readonly stateMemoryBytes?: number | undefined;
+  readonly commitObserver?: CommitObserver | undefined;
   /** The state through this slot is not on disk and must be fetched from a peer. */
   readonly missingThrough: Slot | undefined;
   /** A peer without contact for longer than this counts as unreachable. */
@@ -54,6 +55,7 @@ export class SnapshotManager {
   readonly #options: SnapshotManagerOptions;
   readonly #fetcher: SnapshotFetcher;
   readonly #compactor: LogCompactor;
+  #isStarted = false;
 
   constructor(options: SnapshotManagerOptions) {
     this.#options = options;
@@ -100,7 +102,12 @@ export class SnapshotManager {
     });
     // Fetched slots bypass the log, and so the limit of what waits for the disk.
     const mustPauseFetch = (): boolean => logReceiver.isAhead && options.diskHealth.isHanging;
-    options.state.isCongested = (isLong) => this.#compactor.isCongested(isLong) || mustPauseFetch();
+    options.state.isCongested = (isLong) => {
+      const waitsForCommit = this.#compactor.isCongested(isLong);
+      // The replay before the start delays no client.
+      if (this.#isStarted) options.commitObserver?.onPace(waitsForCommit);
+      return waitsForCommit || mustPauseFetch();
+    };
     options.state.makeRoom = () => this.#compactor.makeRoom();
   }
 
@@ -108,6 +115,7 @@ export class SnapshotManager {
     const { missingThrough, state, clock, logger, onFailure } = this.#options;
     if (this.keeper !== undefined)
       scrubRegularly(state, clock, logger, this.#closing.signal).catch(onFailure);
+    this.#isStarted = true;
     this.#compactor.start();
     if (missingThrough !== undefined) this.#fetcher.fetchThrough(missingThrough);
   }

@@ -33,6 +33,18 @@ const allowedCommitsInMove = (elapsedMs: number): number => 0.5 + elapsedMs / 40
 const bytesOf = (store: VersionedStore): number =>
   store.liveBytes + store.historyBytes + store.backend.deletedKeyBytes + entryBytes * store.keyCount;
 
+/** Observes how commits hold back writes, for metrics. It must not throw. */
+export interface CommitObserver {
+  /** Called whenever the replica has decided whether applying must pause for a commit. */
+  onPace(isPaused: boolean): void;
+  /** Called after each commit, also after a failed one and after the move from memory. */
+  onCommitEnd(): void;
+}
+
+interface KeeperOptions extends WriterOptions {
+  readonly commitObserver?: CommitObserver | undefined;
+}
+
 export class StateKeeper {
   readonly #writer: StateWriter;
   #queue: Promise<unknown> = Promise.resolve();
@@ -41,7 +53,7 @@ export class StateKeeper {
   /** The start of the running commit, and what waited then. */
   #running: { readonly beganMs: number; readonly changeCount: number; readonly commits: number } | undefined;
 
-  constructor(readonly options: WriterOptions) {
+  constructor(readonly options: KeeperOptions) {
     this.#writer = new StateWriter(options);
   }
 
@@ -133,6 +145,7 @@ export class StateKeeper {
           await this.#betweenSlots(evict);
         } finally {
           this.#running = undefined;
+          this.options.commitObserver?.onCommitEnd();
         }
         await files.removeOvertaken();
       }),

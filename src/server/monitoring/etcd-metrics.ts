@@ -6,6 +6,7 @@ import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { ReplicaStatus } from '../../replica/status.js';
 import type { ByteCounter } from '../../rpc/byte-counter.js';
 import type { CallCounters } from './call-counters.js';
+import type { CommitTimes } from './commit-times.js';
 import { counter, gauge, histogram, type Family, type Labels } from './families.js';
 import type { LogTimes } from './log-times.js';
 import type { PeerCounters } from './peer-counters.js';
@@ -14,6 +15,7 @@ export interface EtcdMetricSources {
   readonly replica: Pick<ServiceBackend, 'status' | 'view' | 'space' | 'group' | 'queue'>;
   readonly calls: CallCounters;
   readonly times: LogTimes;
+  readonly commits: CommitTimes;
   readonly watches: number | undefined;
   readonly peers: PeerCounters;
   readonly disk: { readonly freeBytes: number; readonly sizeBytes: number } | undefined;
@@ -66,7 +68,7 @@ function serverMetrics(status: ReplicaStatus, { calls, peers }: EtcdMetricSource
 }
 
 function storeMetrics({ keyCount }: ReplicaStatus, sources: EtcdMetricSources): Family[] {
-  const { replica, times, watches, disk } = sources;
+  const { replica, times, commits, watches, disk } = sources;
   const view = replica.view();
   const store = view.isAvailable ? view : undefined;
   const quotaBytes = replica.space.limits?.quotaBytes ?? 0;
@@ -92,8 +94,8 @@ function storeMetrics({ keyCount }: ReplicaStatus, sources: EtcdMetricSources): 
     histogram('etcd_disk_wal_fsync_duration_seconds', 'Time to write and sync a log frame.', times.syncMs),
     histogram(
       'etcd_disk_backend_commit_duration_seconds',
-      'Time to commit to the state file.',
-      times.stateCommitMs,
+      'Time for which a commit to the state file held back writes.',
+      commits.delaysMs,
     ),
   ];
 }

@@ -213,6 +213,11 @@ const diskMetrics = ({ storage }: ReplicaStatus, { times, disk, diskHealth }: Me
     'Duration of the sync in progress, or 0 if none.',
     times.runningSyncMs / 1000,
   ),
+  histogram(
+    'synod_state_commit_seconds',
+    'Time of a background commit to the state file.',
+    times.stateCommitMs,
+  ),
   gauge('synod_log_bytes', 'Size of the log on disk.', storage?.logBytes ?? 0),
   gauge('synod_snapshot_bytes', 'Size of the newest snapshot.', storage?.snapshotBytes ?? 0),
   gauge(

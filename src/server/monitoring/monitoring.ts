@@ -4,6 +4,7 @@ import type { CallObserver } from '../../grpc-server/call.js';
 import { silentLogger, type Logger } from '../../runtime/logger.js';
 import type { Given } from '../members.js';
 import { CallCounters } from './call-counters.js';
+import { CommitTimes } from './commit-times.js';
 import { LogTimes } from './log-times.js';
 import type { MetricSources } from './metrics.js';
 import { samplingOf } from './trace-sampler.js';
@@ -30,6 +31,7 @@ const diskTimeoutMs = 1000;
 export class Monitoring {
   readonly calls = new CallCounters();
   readonly times = new LogTimes();
+  readonly commits = new CommitTimes();
   backups: MetricSources['backups'];
   diskHealth: MetricSources['diskHealth'];
   #tracing: Tracing | undefined;
@@ -68,6 +70,7 @@ export class Monitoring {
       ...sources,
       calls: this.calls,
       times: this.times,
+      commits: this.commits,
       diskHealth: this.diskHealth,
       backups: this.backups?.isResponsible === true ? this.backups : undefined,
       disk: await this.#measureDisk(),
