@@ -1,83 +1,34 @@
 import { expect } from 'chai';
-import { spawn, type ChildProcess } from 'node:child_process';
-import { once } from 'node:events';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, statfsSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, readFileSync, statfsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ImportServiceService } from '../../gen/synod/admin/v1/admin.js';
-import { peerAddressOf } from '../../src/server/addresses.js';
 import { initialAuth } from '../../src/state/auth/auth.js';
 import { importStepToWire } from '../../src/state/codec/administration-wire.js';
 import type { ImportAction } from '../../src/state/import-steps.js';
-import { EtcdClient, failure, put, range } from '../api/etcd/etcd-client.js';
-import { killCommands, runCommand, RunningCommand } from '../processes/command.js';
-import { freePorts } from '../support/free-ports.js';
+import { EtcdClient, failure, put, remove } from '../api/etcd/etcd-client.js';
+import { runCommand } from '../processes/command.js';
 import { hangLimitMs } from '../support/run-settings.js';
 import { until } from '../support/until.js';
 import { callAt } from '../support/users.js';
-import { rulesFile, startPrometheus } from './prometheus.js';
+import { addressesOf, AlertLab, serving, type Member } from './alerts-lab.js';
+import { etcdRules } from './alerts-of-etcd.js';
+import { rulesFile } from './prometheus.js';
 import { run } from './run.js';
 
 const mebibyte = 2 ** 20;
 
-interface Member {
-  readonly address: string;
-  readonly command: RunningCommand;
-  readonly client: EtcdClient;
-}
+const fullName = (name: string): string => (name.startsWith('etcd') ? name : `Synod${name}`);
 
 /** Runs in its own mount namespace, and needs Prometheus: `SYNOD_EXHAUSTIVE=1 make test-linux TEST=linux/alerts`. */
-describe('The shipped alerts, with Prometheus and real causes', function () {
+describe("The shipped alerts and etcd's, with Prometheus and real causes", function () {
   this.timeout(5 * hangLimitMs);
   const covered = new Set<string>();
-  const tracers: ChildProcess[] = [];
-  let directory: string;
-  let cleanups: (() => unknown)[];
+  let lab: AlertLab;
+  beforeEach(() => (lab = new AlertLab()));
+  afterEach(() => lab.close());
 
-  beforeEach(() => {
-    directory = mkdtempSync(join(tmpdir(), 'synod-alerts-'));
-    cleanups = [];
-  });
-  afterEach(async () => {
-    // A killed process does not end while strace holds one of its threads.
-    for (const tracer of tracers.splice(0)) tracer.kill('SIGKILL');
-    await killCommands();
-    for (const cleanup of cleanups.reverse()) await cleanup();
-    rmSync(directory, { recursive: true });
-  });
-
-  const addressesOf = async (count: number) => (await freePorts(count)).map((port) => `127.0.0.1:${port}`);
   const write = (member: Member, key = 'key', value = 'value') => failure(member.client.put(put(key, value)));
-  const serving = (member: Member) =>
-    until(
-      `${member.address} serves`,
-      hangLimitMs,
-      async () => (await failure(member.client.range(range('key')))) === 'no error' || undefined,
-    );
-
-  async function serve(address: string, flags: readonly string[], environment = {}): Promise<Member> {
-    const isPlaced = flags.includes('--data-dir') || flags.includes('--in-memory');
-    const place = isPlaced ? [] : ['--data-dir', join(directory, address)];
-    const command = new RunningCommand(['serve', '--listen', address, ...place, ...flags], environment);
-    await command.printed('stdout', /\n/);
-    const client = new EtcdClient(address);
-    cleanups.push(() => client.close());
-    return { address, command, client };
-  }
-
-  /** @param environments of the first replicas */
-  async function startCluster(size: number, flags: readonly string[] = [], ...environments: object[]) {
-    const addresses = await addressesOf(size);
-    const peers = addresses.map((address, index) => `${index + 1}=${peerAddressOf(address)}`).join();
-    const members = await Promise.all(
-      addresses.map((address, index) =>
-        serve(address, ['--id', String(index + 1), '--peers', peers, ...flags], environments[index]),
-      ),
-    );
-    for (const member of members) await serving(member);
-    return members as [Member, ...Member[]];
-  }
 
   async function synod(member: Member, commandLine: string): Promise<void> {
     const { exit, stderr } = await runCommand([...commandLine.split(' '), '--endpoints', member.address]);
@@ -95,20 +46,6 @@ describe('The shipped alerts, with Prometheus and real causes', function () {
       return undefined;
     });
 
-  /** Delays each write to the log of a replica from now on. */
-  async function slowDown({ command }: Member, delayMs: number): Promise<void> {
-    const inject = `inject=pwrite64:delay_enter=${delayMs}ms`;
-    const strace = spawn('strace', [
-      '-f',
-      '-o/dev/null',
-      '-etrace=pwrite64',
-      `-e${inject}`,
-      `-p${command.pid}`,
-    ]);
-    tracers.push(strace);
-    await once(strace.stderr, 'data');
-  }
-
   /** Writes until the test ends. */
   function keepWriting(member: Member, pauseMs: number): void {
     let isOver = false;
@@ -119,20 +56,7 @@ describe('The shipped alerts, with Prometheus and real causes', function () {
       }
     };
     void loop();
-    cleanups.push(() => (isOver = true));
-  }
-
-  type Monitor = Awaited<ReturnType<typeof startPrometheus>>;
-
-  /** Each cluster gets its own job. */
-  async function monitor(...clusters: readonly Member[][]): Promise<Monitor> {
-    const jobs = clusters.map(
-      (members, index) => [`synod-${index + 1}`, members.map(({ address }) => address)] as const,
-    );
-    const prometheus = await startPrometheus(directory, Object.fromEntries(jobs));
-    cleanups.push(() => prometheus.close());
-    await prometheus.scraped();
-    return prometheus;
+    lab.cleanups.push(() => (isOver = true));
   }
 
   /** Defines a test in which the alerts are not active before `cause` is called, and fire afterwards. */
@@ -142,37 +66,37 @@ describe('The shipped alerts, with Prometheus and real causes', function () {
     prepare: () => Promise<{ readonly clusters: readonly Member[][]; readonly cause: () => unknown }>,
     limitMs = hangLimitMs,
   ): void {
-    for (const name of names) covered.add(`Synod${name}`);
+    for (const name of names) covered.add(fullName(name));
     it(`${names.join(', ')}: ${when}`, async () => {
       const { clusters, cause } = await prepare();
-      const prometheus = await monitor(...clusters);
+      const prometheus = await lab.monitor(...clusters);
       const active = await prometheus.active();
       expect(
-        names.filter((name) => active.includes(`Synod${name}`)),
+        names.filter((name) => active.includes(fullName(name))),
         'active without a cause',
       ).to.deep.equal([]);
       await cause();
       for (const name of names)
-        expect(await prometheus.fired(`Synod${name}`, limitMs)).not.to.match(/<no value>|^ | {2}/);
+        expect(await prometheus.fired(fullName(name), limitMs)).not.to.match(/<no value>|^ | {2}/);
     });
   }
 
   fires(
-    ['ReplicaDown', 'PeerUnreachable', 'NoFailureTolerated'],
+    ['ReplicaDown', 'PeerUnreachable', 'NoFailureTolerated', 'etcdMembersDown'],
     'one of three replicas is killed',
     async () => {
-      const members = await startCluster(3);
+      const members = await lab.startCluster(3);
       return { clusters: [members], cause: () => members[0].command.kill('SIGKILL') };
     },
   );
 
   fires(['TwoVoters'], 'one of three voters is removed', async () => {
-    const members = await startCluster(3);
+    const members = await lab.startCluster(3);
     return { clusters: [members], cause: () => synod(members[0], 'member remove 3') };
   });
 
   const importing = (actions: readonly ImportAction[]) => async () => {
-    const members = await startCluster(1);
+    const members = await lab.startCluster(1);
     const cause = async () => {
       for (const [index, action] of actions.entries()) {
         const step = importStepToWire({ kind: 'import', run: 'run', number: index + 1, action });
@@ -208,40 +132,112 @@ describe('The shipped alerts, with Prometheus and real causes', function () {
     ]),
   );
 
-  fires(['NotServing', 'ReplicaNotServing'], 'the majority is lost', async () => {
-    const members = await startCluster(2);
-    return { clusters: [members], cause: () => members[0].command.kill('SIGKILL') };
-  });
+  fires(
+    [
+      'NotServing',
+      'ReplicaNotServing',
+      'etcdInsufficientMembers',
+      'etcdNoLeader',
+      'etcdHighNumberOfFailedProposals',
+    ],
+    'the majority is lost, and clients keep trying',
+    async () => {
+      const members = await lab.startCluster(2);
+      const [survivor] = members;
+      const impatient = new EtcdClient(survivor.address, { hasleader: 'true' });
+      lab.cleanups.push(() => impatient.close());
+      const cause = async (): Promise<void> => {
+        members[1]?.command.kill('SIGKILL');
+        await until(
+          'no leader',
+          hangLimitMs,
+          async () => (await metric(survivor, 'etcd_server_has_leader')) === 0 || undefined,
+        );
+        // The threshold is 5 failures per second, over 15 minutes.
+        for (let round = 0; round < 60; round += 1)
+          await Promise.all(Array.from({ length: 100 }, () => failure(impatient.put(put('key', 'value')))));
+      };
+      return { clusters: [members], cause };
+    },
+  );
 
-  fires(['FrequentElections'], 'one leader after the other stalls', async () => {
-    const members = await startCluster(3);
-    const cause = async () => {
-      for (let election = 0; election < 7; election += 1) {
-        const leader = await leaderOf(members);
-        leader.command.kill('SIGSTOP');
-        await leaderOf(members.filter((member) => member !== leader));
-        leader.command.kill('SIGCONT');
-        // Each election needs a scrape of its own.
-        await sleep(2000);
+  fires(['etcdMemberCommunicationSlow'], 'a replica responds only twice a second', async () => {
+    const members = await lab.startCluster(3);
+    const [{ command }] = members;
+    const cause = async (): Promise<void> => {
+      for (let pause = 0; pause < 10; pause += 1) {
+        command.kill('SIGSTOP');
+        await sleep(450);
+        command.kill('SIGCONT');
+        await sleep(50);
       }
     };
     return { clusters: [members], cause };
   });
 
-  fires(['SlowDisk', 'SlowAgreement'], 'each sync takes 1.2 s', async () => {
-    const [member] = await startCluster(1);
-    const cause = async () => {
-      await slowDown(member, 1200);
-      keepWriting(member, 0);
+  fires(
+    ['FrequentElections', 'etcdHighNumberOfLeaderChanges'],
+    'one leader after the other stalls',
+    async () => {
+      const members = await lab.startCluster(3);
+      const cause = async () => {
+        for (let election = 0; election < 7; election += 1) {
+          const leader = await leaderOf(members);
+          leader.command.kill('SIGSTOP');
+          await leaderOf(members.filter((member) => member !== leader));
+          leader.command.kill('SIGCONT');
+          // Each election needs a scrape of its own.
+          await sleep(2000);
+        }
+      };
+      return { clusters: [members], cause };
+    },
+  );
+
+  fires(
+    [
+      'SlowDisk',
+      'SlowAgreement',
+      'etcdGRPCRequestsSlow',
+      'etcdHighFsyncDurations',
+      'etcdHighFsyncDurationsCritical',
+    ],
+    'each sync takes 1.2 s',
+    async () => {
+      const [member] = await lab.startCluster(1);
+      const cause = async () => {
+        await lab.slowDown(member, 1200);
+        keepWriting(member, 0);
+      };
+      return { clusters: [[member]], cause };
+    },
+  );
+
+  fires(['etcdHighCommitDurations'], 'writes outrun the commits to a slow state file', async () => {
+    const [member] = await lab.startCluster(1, ['--state-memory-bytes', '1MiB']);
+    const cause = async (): Promise<void> => {
+      await lab.slowDown(member, 1000, 'fdatasync');
+      for (let count = 0; count < 12; count += 1) await write(member, `key ${count}`, 'v'.repeat(mebibyte));
+    };
+    return { clusters: [[member]], cause };
+  });
+
+  fires(['etcdDatabaseHighFragmentationRatio'], 'most keys of a large store are deleted', async () => {
+    const [member] = await lab.startCluster(1);
+    for (let count = 0; count < 280; count += 1)
+      await write(member, `${count < 110 ? 'kept' : 'old'}/${count}`, 'v'.repeat(mebibyte));
+    const cause = async (): Promise<void> => {
+      const { header } = await member.client.deleteRange(remove('old/', 'old0'));
+      await member.client.compact({ revision: header?.revision ?? 0n, physical: true });
     };
     return { clusters: [[member]], cause };
   });
 
   fires(['SlowDisk', 'ReplicaBehind'], 'the disk of a follower hangs', async () => {
-    const members = await startCluster(3);
+    const members = await lab.startCluster(3);
     const cause = async () => {
       const leader = await leaderOf(members);
-      await slowDown(
+      await lab.slowDown(
         members.find((member) => member !== leader)!,
         hangLimitMs,
       );
@@ -251,21 +247,28 @@ describe('The shipped alerts, with Prometheus and real causes', function () {
   });
 
   fires(['MemberChangeStuck'], 'the disk of a new voter hangs', async () => {
-    const [founder] = await startCluster(1);
-    const learner = await serve((await addressesOf(1))[0]!, ['--join', founder.address]);
+    const [founder] = await lab.startCluster(1);
+    const learner = await lab.serve((await addressesOf(1))[0]!, ['--join', founder.address]);
     await serving(learner);
     const cause = async () => {
-      await slowDown(learner, hangLimitMs);
+      await lab.slowDown(learner, hangLimitMs);
       void runCommand(['member', 'add', '2', '--endpoints', founder.address]);
     };
     return { clusters: [[founder, learner]], cause };
   });
 
   fires(
-    ['QuotaAlmostReached', 'CallsFailing'],
+    [
+      'QuotaAlmostReached',
+      'CallsFailing',
+      'etcdDatabaseQuotaLowSpace',
+      'etcdExcessiveDatabaseGrowth',
+      'etcdHighNumberOfFailedGRPCRequests',
+      'etcdHighNumberOfFailedGRPCRequestsCritical',
+    ],
     'one key is overwritten until the history fills the quota',
     async () => {
-      const [member] = await startCluster(1, ['--quota-backend-bytes', '16MiB', '--keep-history']);
+      const [member] = await lab.startCluster(1, ['--quota-backend-bytes', '16MiB', '--keep-history']);
       const cause = async () => {
         for (let count = 0; count < 250; count += 1) await write(member, 'key', 'v'.repeat(100_000));
         keepWriting(member, 50);
@@ -275,7 +278,7 @@ describe('The shipped alerts, with Prometheus and real causes', function () {
   );
 
   fires(['PrefixQuotaAlmostReached'], 'a prefix has all the keys that its quota allows', async () => {
-    const [member] = await startCluster(1);
+    const [member] = await lab.startCluster(1);
     await synod(member, 'quota set team/ --keys 10');
     const cause = async () => {
       for (let count = 0; count < 10; count += 1)
@@ -285,11 +288,11 @@ describe('The shipped alerts, with Prometheus and real causes', function () {
   });
 
   fires(['DiskAlmostFull', 'DiskFull'], 'another program fills the disk', async () => {
-    const mount = join(directory, 'disk');
+    const mount = join(lab.directory, 'disk');
     mkdirSync(mount);
     run('mount', '-t', 'tmpfs', '-o', 'size=160m', 'tmpfs', mount);
-    cleanups.push(() => run('umount', mount));
-    const [member] = await startCluster(1, ['--data-dir', join(mount, 'data')]);
+    lab.cleanups.push(() => run('umount', mount));
+    const [member] = await lab.startCluster(1, ['--data-dir', join(mount, 'data')]);
     const cause = async () => {
       const { bavail, bsize } = statfsSync(mount);
       writeFileSync(join(mount, 'other'), Buffer.alloc(bavail * bsize - mebibyte));
@@ -299,11 +302,11 @@ describe('The shipped alerts, with Prometheus and real causes', function () {
   });
 
   fires(['BackupTooOld'], 'the volume for backups becomes read-only', async () => {
-    const mount = join(directory, 'backups');
+    const mount = join(lab.directory, 'backups');
     mkdirSync(mount);
     run('mount', '-t', 'tmpfs', 'tmpfs', mount);
-    cleanups.push(() => run('umount', mount));
-    const [member] = await startCluster(1, ['--backup-dir', mount, '--backup-interval', '10s']);
+    lab.cleanups.push(() => run('umount', mount));
+    const [member] = await lab.startCluster(1, ['--backup-dir', mount, '--backup-interval', '10s']);
     await until(
       'a backup exists',
       hangLimitMs,
@@ -322,11 +325,11 @@ describe('The shipped alerts, with Prometheus and real causes', function () {
   });
 
   fires(['ArchiveBehind'], 'the volume for the archive fills', async () => {
-    const mount = join(directory, 'archive');
+    const mount = join(lab.directory, 'archive');
     mkdirSync(mount);
     run('mount', '-t', 'tmpfs', '-o', 'size=256k', 'tmpfs', mount);
-    cleanups.push(() => run('umount', mount));
-    const [member] = await startCluster(1, ['--backup-dir', mount, '--backup-archive']);
+    lab.cleanups.push(() => run('umount', mount));
+    const [member] = await lab.startCluster(1, ['--backup-dir', mount, '--backup-archive']);
     await until(
       'a backup exists',
       hangLimitMs,
@@ -340,7 +343,7 @@ describe('The shipped alerts, with Prometheus and real causes', function () {
   });
 
   fires(['CertificateExpiring'], 'a certificate for a week is installed', async () => {
-    const file = (name: string) => join(directory, 'tls', name);
+    const file = (name: string) => join(lab.directory, 'tls', name);
     const issue = (days: string) => runCommand(['certs', file(''), '--for', 'peer', '--days', days]);
     await issue('365');
     const flags = [
@@ -351,7 +354,7 @@ describe('The shipped alerts, with Prometheus and real causes', function () {
       '--peer-tls-ca',
       file('ca.crt'),
     ];
-    return { clusters: [await startCluster(1, flags)], cause: () => issue('7') };
+    return { clusters: [await lab.startCluster(1, flags)], cause: () => issue('7') };
   });
 
   fires(['StatesDiffer'], 'the memory of one of two replicas changes a key', async () => {
@@ -360,8 +363,10 @@ describe('The shipped alerts, with Prometheus and real causes', function () {
         const text = toString.call(this, encoding, start, end);
         return encoding === 'latin1' && end !== undefined ? text.replace('intact', 'intacu') : text;
       };`;
-    writeFileSync(join(directory, 'fault.cjs'), fault);
-    const members = await startCluster(2, [], { NODE_OPTIONS: `--require ${join(directory, 'fault.cjs')}` });
+    writeFileSync(join(lab.directory, 'fault.cjs'), fault);
+    const members = await lab.startCluster(2, [], {
+      NODE_OPTIONS: `--require ${join(lab.directory, 'fault.cjs')}`,
+    });
     const cause = async () => {
       // A value would not do, because it is hashed from the bytes of its batch.
       await write(members[1]!, 'intact key', 'value');
@@ -375,7 +380,7 @@ describe('The shipped alerts, with Prometheus and real causes', function () {
     'a store in memory has nine tenths of the values that would exhaust its heap',
     async () => {
       const flags = ['--in-memory', '--quota-backend-bytes', '-1'];
-      const [member] = await startCluster(1, flags, { NODE_OPTIONS: '--max-old-space-size=256' });
+      const [member] = await lab.startCluster(1, flags, { NODE_OPTIONS: '--max-old-space-size=256' });
       const cause = async () => {
         for (let count = 0; count < 1850; count += 1)
           expect(await write(member, `key ${count}`, 'v'.repeat(100 * 1024))).to.equal('no error');
@@ -386,7 +391,10 @@ describe('The shipped alerts, with Prometheus and real causes', function () {
 
   /** Two groups of one replica, with all keys in the first. */
   async function startGroups(): Promise<[Member, Member]> {
-    const [[source], [target]] = [await startCluster(1), await startCluster(1, ['--cluster-id', 'second'])];
+    const [[source], [target]] = [
+      await lab.startCluster(1),
+      await lab.startCluster(1, ['--cluster-id', 'second']),
+    ];
     await synod(source, 'shard allow /tenants/ --depth 1');
     await synod(source, 'shard balance off');
     await synod(source, `group add ${target.address}`);
@@ -400,7 +408,7 @@ describe('The shipped alerts, with Prometheus and real causes', function () {
   fires(['ShardUnserved'], 'the target of a move is killed before it takes over', async () => {
     const [source, target] = await startGroups();
     const cause = async () => {
-      await slowDown(target, 400);
+      await lab.slowDown(target, 400);
       startMove(source);
       await until(
         'the shard is released',
@@ -418,7 +426,7 @@ describe('The shipped alerts, with Prometheus and real causes', function () {
     async () => {
       const [source, target] = await startGroups();
       const cause = async () => {
-        await slowDown(target, 5 * hangLimitMs);
+        await lab.slowDown(target, 5 * hangLimitMs);
         startMove(source);
       };
       return { clusters: [[source], [target]], cause };
@@ -427,7 +435,8 @@ describe('The shipped alerts, with Prometheus and real causes', function () {
   );
 
   it('all have a cause here', () => {
-    expect([...covered]).to.have.members(readFileSync(rulesFile, 'utf8').match(/(?<=- alert: )\w+/g)!);
+    const ours = readFileSync(rulesFile, 'utf8').match(/(?<=- alert: )\w+/g) ?? [];
+    expect([...covered]).to.have.members([...ours, ...etcdRules.map(({ alert }) => alert)]);
   });
 
   it('pass their own test cases', () => {

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { freePorts } from '../support/free-ports.js';
 import { hangLimitMs } from '../support/run-settings.js';
 import { until } from '../support/until.js';
+import { etcdRules } from './alerts-of-etcd.js';
 
 export const rulesFile = 'deploy/monitoring/alerts.yaml';
 
@@ -14,8 +15,15 @@ interface Alert {
   readonly state: 'pending' | 'firing';
 }
 
+interface Sample {
+  readonly metric: Readonly<Record<string, string>>;
+  readonly value: readonly [timeSeconds: number, value: string];
+}
+
+export type Prometheus = Awaited<ReturnType<typeof startPrometheus>>;
+
 /**
- * Starts Prometheus with the shipped rules. `for` is shortened from minutes to as many seconds, and the only window that must
+ * Starts Prometheus with the shipped rules and etcd's. `for` is shortened from minutes to as many seconds, and the only window that must
  * pass in full is shortened to a minute, which is still longer than an attempt to move a shard.
  * @param jobs the targets of each job
  */
@@ -25,9 +33,13 @@ export async function startPrometheus(directory: string, jobs: Record<string, re
     join(directory, 'alerts.yaml'),
     rules.replaceAll(/(?<=for: \d+)m$/gm, 's').replace('map_version[10m]', 'map_version[1m]'),
   );
+  await writeFile(
+    join(directory, 'etcd.yaml'),
+    JSON.stringify({ groups: [{ name: 'etcd', rules: etcdRules }] }),
+  );
   const config = {
     global: { scrape_interval: '1s', evaluation_interval: '1s' },
-    rule_files: ['alerts.yaml'],
+    rule_files: ['alerts.yaml', 'etcd.yaml'],
     scrape_configs: Object.entries(jobs).map(([job_name, targets]) => ({
       job_name,
       static_configs: [{ targets }],
@@ -50,6 +62,12 @@ export async function startPrometheus(directory: string, jobs: Record<string, re
   }
   const alerts = async () => (await api<{ alerts: Alert[] }>('alerts'))?.alerts ?? [];
 
+  async function samples(query: string): Promise<Sample[]> {
+    const found = await api<{ result: Sample[] }>(`query?query=${encodeURIComponent(query)}`);
+    if (found === undefined) throw new Error(`Prometheus has not evaluated ${query}`);
+    return found.result;
+  }
+
   return {
     /** Resolves when each target has been scraped five times. */
     async scraped(): Promise<void> {
@@ -58,6 +76,21 @@ export async function startPrometheus(directory: string, jobs: Record<string, re
         const found = await api<{ result: unknown[] }>(`query?query=${query}`);
         return found?.result.length === Object.values(jobs).flat().length || undefined;
       });
+    },
+    /** Resolves when each target has been scraped, and each rule evaluated, after this call. */
+    async scrapedAgain(): Promise<void> {
+      const query = `min(timestamp(synod_info)) > ${Date.now() / 1000 + 2}`;
+      await until('all targets are scraped', hangLimitMs, async () => (await samples(query))[0]);
+    },
+    /** The present value of each series of a query. */
+    async values(query: string): Promise<number[]> {
+      const found = await samples(query);
+      return found.map(({ value }) => Number(value[1]));
+    },
+    /** The alerts whose condition has held at any time, however briefly, each with its method if it has one. */
+    async everActive(): Promise<string[]> {
+      const found = await samples('count by (alertname, grpc_method) (count_over_time(ALERTS[1h]))');
+      return found.map(({ metric }) => [metric['alertname'], metric['grpc_method']].join(' ').trim());
     },
     /** The names of the alerts that are pending or firing. */
     active: async () => [...new Set((await alerts()).map(({ labels }) => labels.alertname))],
