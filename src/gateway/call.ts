@@ -21,7 +21,7 @@ export interface GatewayCallOptions {
   readonly method: DescMethod;
   readonly metadata: RequestMetadata;
   readonly unreadResponses: EvictingPool<HttpExchange>;
-  readonly room: ResponseRoom;
+  readonly room: ResponseRoom<HttpExchange>;
   readonly onFailure: (error: unknown) => void;
   /** Called once, with the gRPC status code. */
   readonly onEnded: (code: number) => void;
@@ -212,12 +212,27 @@ export class GatewayCall implements ServerCall, FlowControl {
   }
 
   async #sendBody(parts: Iterable<Buffer>, message: Uint8Array | MessageInParts): Promise<void> {
+    if (this.#turn === undefined && message.length > shortMessageBytes) await this.#takeTurn(message.length);
+    try {
+      await this.#sendParts(parts, message);
+      // The status follows at once, and the last part cannot wait for room after it.
+      if (this.#turn !== undefined) await this.#beginWithRoom(this.#lastPart, this.#turn.admit);
+    } finally {
+      this.#endTurn();
+    }
+  }
+
+  async #sendParts(parts: Iterable<Buffer>, message: Uint8Array | MessageInParts): Promise<void> {
     for (const part of parts) {
       if (part.length > 0) {
         const previous = this.#lastPart;
         this.#lastPart = part;
         if (previous.length > 0) await this.#write(previous);
-      } else if (!(message instanceof Uint8Array)) await (message.arrival ?? nextTurn());
+      } else if (!(message instanceof Uint8Array)) {
+        // Other calls must not wait for another group.
+        if (message.arrival !== undefined) this.#endTurn();
+        await (message.arrival ?? nextTurn());
+      }
       if (this.#isEnded) return;
     }
   }
@@ -275,8 +290,10 @@ export class GatewayCall implements ServerCall, FlowControl {
     await admit({ bytes: bytes.length, isEnded: () => this.#isEnded, begin: () => this.#begin(bytes) });
   }
 
+  /** A turn ends once the pool counts the first bytes of its message. */
   async #write(bytes: Buffer): Promise<void> {
-    await this.#beginWithRoom(bytes, this.options.room.admit);
+    await this.#beginWithRoom(bytes, (this.#turn ?? this.options.room).admit);
+    this.#endTurn();
     await this.#writeBegun(bytes);
   }
 

@@ -71,7 +71,7 @@ export class Gateway implements HttpApi {
   readonly prefixes = prefixes;
   readonly #incompleteRequests: EvictingPool<HttpExchange>;
   readonly #unreadResponses: EvictingPool<HttpExchange>;
-  readonly #room: ResponseRoom;
+  readonly #room: ResponseRoom<HttpExchange>;
   readonly #turns: BodyTurns;
   /** Built at the first request, because most replicas never get one. */
   #routes: ReadonlyMap<string, DescMethod> | undefined;
@@ -80,7 +80,7 @@ export class Gateway implements HttpApi {
     this.#turns = new BodyTurns(options.clock);
     this.#incompleteRequests = poolOf(options.memoryPlan.bytesFor('gatewayRequests'));
     this.#unreadResponses = poolOf(options.memoryPlan.bytesFor('gatewayResponses'));
-    this.#room = new ResponseRoom(this.#unreadResponses, options.clock);
+    this.#room = new ResponseRoom(this.#unreadResponses, options.clock, ({ takenBytes }) => takenBytes);
   }
 
   serve(exchange: HttpExchange): void {

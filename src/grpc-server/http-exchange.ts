@@ -8,6 +8,8 @@ import { callBytes, Stream, type StreamHost } from './stream.js';
 export interface HttpExchange {
   readonly request: Pick<HttpRequest, 'method' | 'path' | 'fields'>;
   readonly socket: Duplex;
+  /** Changes whenever the connection takes a part of what was written. */
+  readonly takenBytes: number;
   /** Called once, when the response is complete or either side has given up. */
   onClose: (() => void) | undefined;
   /** Resolves with the next bytes of the request, or with undefined at its end and after the exchange has closed. */

@@ -50,6 +50,8 @@ export abstract class Stream implements QueuedStream {
   /** Nothing can be sent any more. */
   isEnded = false;
   sendWindow: number;
+  /** The queued data that has been sent. */
+  takenBytes = 0;
   /** Ignores a narrow initial window, because data can be on its way when that is announced. */
   private receiveWindow: number;
   private fullWindow: number;
@@ -204,6 +206,7 @@ export abstract class Stream implements QueuedStream {
       this.host.overhead.progress();
       writer.frame(frameType.data, 0, this.id, data.bytes.subarray(data.offset, data.offset + length));
       data.offset += length;
+      this.takenBytes += length;
     }
     return data.offset - start;
   }

@@ -11,6 +11,14 @@ const pipelinedLimit = 64;
 
 const pipelinedCounts = new WeakMap<Socket, number>();
 
+/** The public counters of a socket change only when a whole write has ended. Node.js uses this one for its own timeouts. */
+function queuedBytesOf(socket: Socket): number {
+  const handle: unknown = Reflect.get(socket, '_handle');
+  return typeof handle === 'object' && handle !== null
+    ? Number(Reflect.get(handle, 'writeQueueSize') ?? 0)
+    : 0;
+}
+
 class Http1Exchange implements HttpExchange {
   readonly request: HttpExchange['request'];
   readonly socket: Socket;
@@ -41,6 +49,10 @@ class Http1Exchange implements HttpExchange {
       this.#onWritten?.();
       wake();
     });
+  }
+
+  get takenBytes(): number {
+    return this.socket.bytesWritten - queuedBytesOf(this.socket);
   }
 
   async read(): Promise<Buffer | undefined> {

@@ -25,6 +25,11 @@ export class EvictingPool<Holder> {
     return this.#holders.get(holder) ?? 0;
   }
 
+  /** Begins with the one that has made no progress for longest. */
+  holders(): Iterable<Holder> {
+    return this.#holders.keys();
+  }
+
   /** Records that a holder has made progress, and what it holds now. */
   set(holder: Holder, bytes: number): void {
     this.delete(holder);
@@ -40,11 +45,16 @@ export class EvictingPool<Holder> {
     this.#holders.delete(holder);
   }
 
+  /** Evicts a holder. */
+  remove(holder: Holder): void {
+    this.delete(holder);
+    this.evict(holder);
+  }
+
   #makeRoom(bytes: number): void {
     for (const oldest of this.#holders.keys()) {
       if (this.#usedBytes + bytes <= this.limitBytes) return;
-      this.delete(oldest);
-      this.evict(oldest);
+      this.remove(oldest);
     }
   }
 }

@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import { readFileSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { limitsFor } from '../../src/replica/limits.js';
 import { failure, put, range, remove } from '../api/etcd/etcd-client.js';
 import { base64, httpClient } from '../gateway/http-client.js';
@@ -31,6 +32,25 @@ describe('replicas with their whole state in a heap of 96 MiB', () => {
     await cluster.client(1).put(put('watched', 'v'.repeat(1_000_000)));
     for (const event of await events) expect(JSON.stringify(event).length).to.be.above(1_000_000);
     for (const stream of streams) stream.close();
+    await cluster.client(1).deleteRange(remove('watched'));
+  });
+
+  it('do not abort JSON watchers that need several seconds to read a long event', async () => {
+    const client = httpClient(cluster.addresses[0]!, 'HTTP/2');
+    const open = () => client.open('/v3/watch', { create_request: { key: base64('watched') } });
+    const calls = await Promise.all(Array.from({ length: 14 }, open));
+    const received = calls.map(async ({ response }) => {
+      let bytes = 0;
+      for await (const chunk of response as AsyncIterable<Buffer>) {
+        bytes += chunk.length;
+        if (bytes > 1_000_000 && chunk.includes('\n')) return true;
+        // This reads 0.5 MB per second.
+        await sleep(chunk.length / 500);
+      }
+      return false;
+    });
+    await cluster.client(1).put(put('watched', 'v'.repeat(1_000_000)));
+    expect(await Promise.all(received)).not.to.include(false);
     await cluster.client(1).deleteRange(remove('watched'));
   });
 
