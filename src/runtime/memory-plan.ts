@@ -1,7 +1,7 @@
 /**
  * The sizes of all pools, queues and caches of a replica. Each has its own instance, so that a full one blocks no other, and neither
  * applying nor peers with their own address wait for memory that clients hold. They can all be full at once, so they shrink until their
- * peak fits into the machine or container, as far as their least sizes allow. docs/sizing.md states the results.
+ * peak fits into the machine or container, as far as their floors allow. The floors fit into 512 MiB. docs/sizing.md states the results.
  *
  * These sizes are local, and never decide the result of a command (R14, R25). Each pool admits a single request of any valid size.
  *
@@ -21,6 +21,8 @@ interface Row {
   /** Default: `size`. */
   readonly least?: number;
   readonly most: number;
+  /** A container that is too small for the sizes of a heap of 256 MiB lowers the size as far as this. Default: not at all. */
+  readonly floor?: number;
   /** How often the size counts in the sum. Default: once. */
   readonly times?: number;
   /** The size also limits a single request or the store, so a small container does not lower it. */
@@ -34,7 +36,7 @@ const everyReplica = {
   program: fixed(48),
 
   /** The default of `--state-memory-bytes`. Waiting changes and their commit take up to three times as much, and LMDB's pages five. */
-  state: { size: 16, least: 0, most: 32, times: 3 + 5 },
+  state: { size: 16, least: 0, most: 32, floor: 2, times: 3 + 5 },
   /** The deleted keys of one command, which are among those changes. */
   tombstones: { size: 16, least: 0, most: Infinity, times: 0, followsHeap: true },
   /** The Bloom filter of the state file. */
@@ -42,38 +44,42 @@ const everyReplica = {
   /** The default of `--log-limit-bytes`. A slow peer or a snapshot transfer lets the log grow to four times as much. */
   log: { ...fixed(16), times: 4 },
   /** Writes that wait for the disk at the leader. A follower accepts half as much again. */
-  diskQueue: { size: 16, most: 64, times: 1.5 },
+  diskQueue: { size: 16, most: 64, floor: 8, times: 1.5 },
   /** Messages from and to peers, which the windows of the engines limit. */
   peerMessages: fixed(16),
   /** Each of the three pools of the server for peers. They only stop a faulty peer, because the others keep to their windows. */
   peerServer: { size: 64, least: 0, most: 256, times: 0 },
 
-  /** The calls of all client connections. */
-  openCalls: { size: 16, most: 256 },
-  /** Partly received and paused requests. Two of the largest messages fit. */
-  incompleteRequests: { size: 24, most: 256 },
+  /** The calls of all client connections. At the floor, the 1,000 calls that any connection may have fit. */
+  openCalls: { size: 16, most: 256, floor: 8 },
+  /** Partly received and paused requests. Two of the largest messages fit, and at the floor one. */
+  incompleteRequests: { size: 24, most: 256, floor: 13 },
   /** Responses that clients have not read. A deferred response for each open call fits, so one reading client is never disconnected. */
-  unreadResponses: { size: 40, most: 256 },
+  unreadResponses: { size: 40, most: 256, floor: 21 },
   /** The same two for the JSON gateway. */
-  gatewayRequests: { size: 8, most: 128 },
-  gatewayResponses: { size: 16, most: 128 },
+  gatewayRequests: { size: 8, most: 128, floor: 4 },
+  gatewayResponses: { size: 16, most: 128, floor: 6 },
+  /** Values that only waiting responses keep alive. Those that a commit of the usual size moves to the state file fit. */
+  waitingResponses: { size: 32, least: 8, most: 256, floor: 12 },
 
   /** Requests in the request queue, as they were received. */
-  waitingRequests: { size: 32, most: 64 },
-  waitingRenewals: { size: 4, most: 16 },
+  waitingRequests: { size: 32, most: 64, floor: 8 },
+  waitingRenewals: { size: 4, most: 16, floor: 2 },
+  /** The pending removals of the keys of failed locks. */
+  lockCleanup: fixed(4),
   /** Writes that wait for the write rate of a prefix. This leaves room for other writes among the long requests of a connection. */
   throttledWrites: fixed(8),
   /** Requests that wait for a leader. Renewals have a further quarter of this. */
-  leaderlessRequests: { size: 8, most: 64, times: 1.25 },
+  leaderlessRequests: { size: 8, most: 64, floor: 2, times: 1.25 },
   /** Requests of 1 KiB or more, until their response. This counts their encoded copy, because they also count where they wait. */
-  longRequests: { size: 256 / 9, least: 19, most: Infinity },
+  longRequests: { size: 256 / 9, least: 19, most: Infinity, floor: 11 },
 
   /** The keys that sorted lists, transactions and deletions hold. This is also the limit of one such request. */
   largeRequests: { size: 64, least: 0, most: Infinity, followsHeap: true },
   /** The same for requests of up to 256 KiB, so that they do not wait for long lists. */
-  pages: { size: 16, most: Infinity },
+  pages: { size: 16, most: Infinity, floor: 4 },
   /** The cache of the number of keys that remain after a page. */
-  pageCounts: { size: 4, most: 16 },
+  pageCounts: { size: 4, most: 16, floor: 1 },
   /** Compacted changes that watches still need, of a store in the heap. Such a store needs no memory for `largeRequests`. */
   watchedChanges: { size: 64, least: 32, most: 256, times: 0, followsHeap: true },
   /** Backups that are being sent, in each of the two formats. One counts as 16 MiB. */
@@ -116,6 +122,8 @@ function bytesOf({ size, least = size, most }: Row, heapBytes: number): number {
 export class MemoryPlan {
   /** The heap for which the pools are sized. */
   #scaleBytes: number;
+  /** How much of the distance from its floor each size keeps, from 0 to 1. */
+  #shareAboveFloor = 1;
 
   /** @param memoryBytes of the machine or container */
   constructor(
@@ -125,6 +133,7 @@ export class MemoryPlan {
     this.#scaleBytes = Math.min(heapBytes, memoryBytes);
     while (this.#scaleBytes > referenceHeapBytes && this.usualPeakBytes > memoryBytes)
       this.#scaleBytes = Math.max(referenceHeapBytes, 0.95 * this.#scaleBytes);
+    while (this.#shareAboveFloor > 0 && this.usualPeakBytes > memoryBytes) this.#shareAboveFloor -= 1 / 32;
   }
 
   bytesFor(name: keyof typeof table): number {
@@ -142,7 +151,11 @@ export class MemoryPlan {
   }
 
   #bytesOf(row: Row): number {
-    return bytesOf(row, row.followsHeap ? this.heapBytes : this.#scaleBytes);
+    const bytes = bytesOf(row, row.followsHeap ? this.heapBytes : this.#scaleBytes);
+    const floorBytes = mebibyte * (row.floor ?? Infinity);
+    return bytes <= floorBytes
+      ? bytes
+      : Math.floor(floorBytes + this.#shareAboveFloor * (bytes - floorBytes));
   }
 
   #peakOf(rows: readonly Row[]): number {

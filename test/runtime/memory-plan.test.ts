@@ -1,12 +1,13 @@
 import { expect } from 'chai';
 import { readFileSync } from 'node:fs';
+import { cleanupLimitBytes } from '../../src/api/etcd/lock-cleanup.js';
 import { waitingReplyBytes, queueLimitBytes } from '../../src/grpc-server/send-queue.js';
 import { callBytes } from '../../src/grpc-server/stream.js';
 import { maxOverrun } from '../../src/replica/snapshots/compactor.js';
 import { receiveLimitBytes, responseLimitBytes } from '../../src/rpc/channel.js';
 import { ampleMemory, MemoryPlan } from '../../src/runtime/memory-plan.js';
 import { authLimitBytes } from '../../src/state/auth/auth.js';
-import { recordedRepliesLimitBytes } from '../../src/state/limits.js';
+import { highestRequestLimits, recordedRepliesLimitBytes } from '../../src/state/limits.js';
 
 const mebibyte = 2 ** 20;
 
@@ -17,6 +18,18 @@ describe('the memory plan', () => {
       expect(plan.usualPeakBytes).to.be.at.most(memoryBytes);
       expect(plan.bytesFor('largeRequests')).to.equal(memoryBytes / 8);
       expect(plan.bytesFor('incompleteRequests')).to.be.at.least(2 * receiveLimitBytes);
+    }
+  });
+
+  it('fits into every smaller container from 512 MiB on, with room for the largest request and for a reading client', () => {
+    for (let memoryBytes = 512 * mebibyte; memoryBytes < 1024 * mebibyte; memoryBytes += 8 * mebibyte) {
+      const plan = new MemoryPlan(memoryBytes / 2, memoryBytes);
+      expect(plan.usualPeakBytes).to.be.at.most(memoryBytes);
+      expect(plan.bytesFor('largeRequests')).to.equal(memoryBytes / 8);
+      expect(plan.bytesFor('incompleteRequests')).to.be.above(receiveLimitBytes);
+      expect(plan.bytesFor('longRequests')).to.be.above(highestRequestLimits.bytes);
+      const deferredBytes = (plan.bytesFor('openCalls') / callBytes) * waitingReplyBytes;
+      expect(plan.bytesFor('unreadResponses')).to.be.above(deferredBytes + queueLimitBytes);
     }
   });
 
@@ -38,6 +51,7 @@ describe('the memory plan', () => {
   it('counts the limits that it does not set', () => {
     const { ofSessions, ofRequestIds } = recordedRepliesLimitBytes;
     expect(ampleMemory.bytesFor('records')).to.equal(ofSessions + ofRequestIds + authLimitBytes);
+    expect(ampleMemory.bytesFor('lockCleanup')).to.equal(cleanupLimitBytes);
     expect(maxOverrun, 'how often the log counts').to.equal(4);
   });
 

@@ -1,6 +1,7 @@
 import { toCallError, type CallReason } from '../../rpc/call-error.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import type { Clock } from '../../runtime/clock.js';
+import { ampleMemory } from '../../runtime/memory-plan.js';
 import { internalCall } from '../call/call.js';
 import { toEtcdError } from './errors.js';
 import type { Changed, ClaimChange, LockKeys } from './lock-keys.js';
@@ -8,7 +9,7 @@ import type { Changed, ClaimChange, LockKeys } from './lock-keys.js';
 const pauseMs = 500;
 /** Every change gets this many attempts, also beyond `cleanupLimitBytes`. */
 const shortAttempts = 3;
-export const cleanupLimitBytes = 4 * 1024 * 1024;
+export const cleanupLimitBytes = ampleMemory.bytesFor('lockCleanup');
 /** Estimated memory of a change without its key and value. */
 const overheadBytes = 1024;
 
