@@ -67,21 +67,18 @@ export function unary<Request, Response, Known = never>(
   traits: Traits,
   handler: (request: Request | Known, call: Call) => Response | Promise<Response>,
 ): Method {
-  const replyOf =
-    (response: Response): Reply =>
-    () =>
-      codec.responseSerialize(response);
+  // The response is encoded at once, so that the transport knows how much memory it takes.
   return methodOf(codec, traits, {
     kind: 'unary',
-    handle: async (request, call) => replyOf(await handler(request, call)),
+    handle: async (request, call) => codec.responseSerialize(await handler(request, call)),
   });
 }
 
 /** As `unary`, for a handler that encodes its response. */
-export const encodedUnary = <Request>(
-  codec: Decoders<Request, never>,
+export const encodedUnary = <Request, Known = never>(
+  codec: Decoders<Request, Known>,
   traits: Traits,
-  handle: (request: Request, call: Call) => Promise<Reply>,
+  handle: (request: Request | Known, call: Call) => Promise<Reply>,
 ): Method => methodOf(codec, traits, { kind: 'unary', handle });
 
 /** The transport asks for the next response when the client has received the previous one. */

@@ -12,6 +12,7 @@ import type { KeyValueStateMachine } from '../state/machine.js';
 import { readBytes } from '../state/mvcc/work.js';
 import { ReadView } from '../state/read-view.js';
 import { MemoryBudget } from '../state/request-memory.js';
+import { WaitingResponses } from '../state/waiting-responses.js';
 import { keepResponseHistory, type ResponseHistory } from '../state/response-history.js';
 import type { VersionedStore } from '../state/mvcc/store.js';
 import type { LeaseId } from '../state/mvcc/version.js';
@@ -104,6 +105,7 @@ export class Replica<Opened extends Engine = Engine> {
   readonly #closing = new AbortController();
   readonly #missingThrough: Slot | undefined;
   readonly #requestBudget: MemoryBudget;
+  readonly #waitingResponses: WaitingResponses;
   readonly #responseHistory: () => ResponseHistory | undefined;
   #isSuspended = false;
   #hasState = false;
@@ -182,6 +184,7 @@ export class Replica<Opened extends Engine = Engine> {
       clock,
       memoryPlan.bytesFor('pages'),
     );
+    this.#waitingResponses = new WaitingResponses(memoryPlan.bytesFor('waitingResponses'), clock, state);
     this.#divergenceDetector = divergenceDetector;
     this.registry = registry;
     const membershipStore = directory && new MembershipStore(directory, registry);
@@ -419,7 +422,13 @@ export class Replica<Opened extends Engine = Engine> {
   }
 
   view(): ReadView {
-    return new ReadView(this.#state, this.#settings.clock, this.#requestBudget, this.#responseHistory());
+    return new ReadView(
+      this.#state,
+      this.#settings.clock,
+      this.#requestBudget,
+      this.#responseHistory(),
+      this.#waitingResponses,
+    );
   }
 
   leaseRemainingMs(id: LeaseId): number | undefined {

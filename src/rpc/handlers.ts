@@ -7,6 +7,7 @@ import {
   type ServerCall,
 } from '../grpc-server/call.js';
 import type { MessagePart } from '../grpc-server/message-parts.js';
+import { waitingReplyBytes } from '../grpc-server/send-queue.js';
 import { Cancellation, type CancelSignal } from '../runtime/cancellation.js';
 import { clientCancelled, toCallError, type CallError } from './call-error.js';
 import { checkedDecoder, MalformedRequest } from './decoding.js';
@@ -83,6 +84,7 @@ export function mountUnary<Reply>(
     fail: (error: unknown) => void,
   ) => void,
   hooks: HandlerHooks,
+  expectedBytesOf?: (reply: Reply) => number,
 ): void {
   const handle = (message: Buffer, call: ServerCall): void => {
     const signal = new Cancellation();
@@ -92,14 +94,18 @@ export function mountUnary<Reply>(
       // Thousands of calls can be cancelled at once, when a client disconnects.
       if (!signal.aborted) call.end(toCallStatus(failure));
     };
-    const respond = (reply: Reply): void =>
-      call.whenTaken(() => {
+    const respond = (reply: Reply): void => {
+      const send = (): void => {
         try {
           call.reply(serialize(reply), hooks.leader && routingTrailers(hooks.leader(), hooks.members?.()));
         } catch (error) {
           fail(hooks.toEncodingError?.(error) ?? error);
         }
-      });
+      };
+      // A long response that is encoded already would save no memory by waiting, and the transport would count too little for it.
+      if (reply instanceof Uint8Array && reply.length > waitingReplyBytes) send();
+      else call.whenTaken(send, expectedBytesOf?.(reply));
+    };
     try {
       handler(message, { signal, call }, respond, fail);
     } catch (error) {

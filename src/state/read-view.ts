@@ -33,6 +33,7 @@ import { footprintOf, hasRangeAt, readsLostHistory, servesTransaction } from './
 import { movedReplyOf, ranElsewhere } from './shards/replies.js';
 import { borderLimitBytes } from './shards/spans.js';
 import type { StateVersion } from './versions.js';
+import type { WaitingResponses } from './waiting-responses.js';
 
 /** The store rejected a read or a write, and nothing has changed. */
 export class StoreRefused extends Error {
@@ -103,6 +104,7 @@ export class ReadView {
     private readonly clock: Clock,
     private readonly budget?: MemoryBudget,
     private readonly responseHistory?: ResponseHistory,
+    readonly waitingResponses?: WaitingResponses,
   ) {}
 
   get isAvailable(): boolean {

@@ -56,6 +56,11 @@ function storedText(key: string, version: Version): Result {
 /** Shorter values are decoded for each get. */
 const longValueBytes = 4096;
 
+const versionsOfResults = new WeakMap<object, Version>();
+
+/** Returns the version whose long value a result shares with the store. */
+export const versionOfResult = (result: object): Version | undefined => versionsOfResults.get(result);
+
 const put: WriteResult = { kind: 'put' };
 const appended: WriteResult = { kind: 'append' };
 
@@ -84,6 +89,7 @@ export class VersionedTexts implements StateStore {
     if (version.value.length < longValueBytes) return readText(key, version);
     const result = this.#longResults.get(version)?.deref() ?? readText(key, version);
     this.#longResults.set(version, new WeakRef(result));
+    if (version.valueBytes === undefined) versionsOfResults.set(result, version);
     return result;
   }
 

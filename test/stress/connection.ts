@@ -144,6 +144,12 @@ export class Connection {
     return new Call(this.#connected().request(headers), (rejection) => this.onOutcome(path, rejection));
   }
 
+  /** Sends a request to the JSON gateway, and leaves the response unread. */
+  post(path: string, body: object): void {
+    const stream = this.#connected().request({ ':method': 'POST', ':path': path });
+    stream.on('error', () => undefined).end(JSON.stringify(body));
+  }
+
   /** Sends one request, and leaves the response unread. */
   send<Request, Response>(
     method: MethodDefinition<Request, Response>,

@@ -47,6 +47,12 @@ export function encodeReply(reply: Reply): Uint8Array | MessageInParts {
   return reply.length > shortResponseBytes ? reply : Buffer.concat([...reply.parts], reply.length);
 }
 
+/** About the length of a response, or 0 if a function encodes a short one. */
+export function expectedBytesOf(reply: Reply): number {
+  if (typeof reply !== 'function') return reply.length;
+  return 'valueBytes' in reply ? Number(reply.valueBytes) : 0;
+}
+
 /**
  * What a client needs if access control is enabled:
  * - `none`: not even credentials

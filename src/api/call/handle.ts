@@ -29,7 +29,7 @@ export function handle<Response>(attempt: Attempt<Response>): Promise<Response> 
       return frontend.propose(proposalOf(attempt, task.write, call.session), call).then((result) => {
         if (result.kind !== 'stored') throw new Error(`an operation returned ${result.kind}`);
         if (typeof result.outcome === 'string') throw new StoreRefused(result.outcome);
-        return task.respond(result.outcome);
+        return task.respond(result.outcome, call.signal);
       }, onError);
     case 'read': {
       const key = onlyKeyOf(task);

@@ -48,7 +48,7 @@ export interface ChangeTask<Response> {
   readonly write: EncodedStoreOperation;
   /** The keys whose previous values the response will contain. */
   readonly reveals: readonly KeyRange[];
-  readonly respond: (outcome: Outcome) => Responding<Response>;
+  readonly respond: (outcome: Outcome, signal?: CancelSignal) => Responding<Response>;
 }
 
 /** A request of `KVService`. */

@@ -1,13 +1,13 @@
-import type {
-  CampaignRequest,
-  CampaignResponse,
-  LeaderKey,
-  LeaderRequest,
+import {
   LeaderResponse,
-  ProclaimRequest,
-  ProclaimResponse,
-  ResignRequest,
-  ResignResponse,
+  type CampaignRequest,
+  type CampaignResponse,
+  type LeaderKey,
+  type LeaderRequest,
+  type ProclaimRequest,
+  type ProclaimResponse,
+  type ResignRequest,
+  type ResignResponse,
 } from '../../../gen/v3electionpb/v3election.js';
 import { toCallError } from '../../rpc/call-error.js';
 import { isAborted } from '../../runtime/abort.js';
@@ -15,8 +15,9 @@ import { fromBinaryString, toBinaryString } from '../../runtime/bytes.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import { ReadExpired } from '../../runtime/table.js';
 import { oneKey } from '../../state/mvcc/key-range.js';
-import { revisionOf, type Version } from '../../state/mvcc/version.js';
+import { revisionOf, valueBytesOf, type Version } from '../../state/mvcc/version.js';
 import { rightsOf, type Call } from '../call/call.js';
+import type { Encode } from '../call/context.js';
 import { requestErrors, toEtcdError } from './errors.js';
 import { Headers } from './header.js';
 import type { EtcdBackend } from './kv.js';
@@ -31,7 +32,7 @@ export class ElectionApi {
   readonly #headers: Headers;
 
   constructor(
-    backend: EtcdBackend,
+    private readonly backend: EtcdBackend,
     private readonly queue: LockQueue,
     private readonly leases: LeaseApi,
   ) {
@@ -65,10 +66,17 @@ export class ElectionApi {
     return { header: this.#headers.at(revision) };
   }
 
-  async leader({ name }: LeaderRequest, call: Call): Promise<LeaderResponse> {
+  async leader({ name }: LeaderRequest, call: Call): Promise<Encode> {
     const { revision, leader } = await this.#leaderOf(toBinaryString(name), call);
     if (leader === undefined) throw lockError('election: no leader');
-    return this.#responseOf(leader, revision);
+    const view = this.backend.view();
+    const encode = view.runningRead().later(this.#encoderOf(leader, revision));
+    const held = view.waitingResponses?.later(encode, { versions: [leader] }, call.signal) ?? encode;
+    return Object.assign(held, { valueBytes: valueBytesOf(leader) });
+  }
+
+  #encoderOf(leader: Version, revision: number): Encode {
+    return () => LeaderResponse.encode(this.#responseOf(leader, revision)).finish();
   }
 
   /** Yields each leader, and the values that it proclaims. Can skip what happened between two leaders. */
@@ -95,6 +103,8 @@ export class ElectionApi {
       if (newest?.createRevision !== leader.createRevision) return;
       const versions = await this.#versionsAfter(last, newest, signal);
       if (versions.length === 0) await this.queue.keys.feed.nextChange([range], revision, signal);
+      // Versions that are dropped while the client is slow are listed again.
+      const hold = this.backend.view().waitingResponses?.add({ versions }, () => versions.splice(0), signal);
       for (const version of versions) {
         // The rights of the client can have changed.
         rightsOf(call)?.checkWatching(range);
@@ -106,7 +116,9 @@ export class ElectionApi {
           break;
         }
         last = version;
+        hold?.onProgress();
       }
+      hold?.release();
     }
   }
 

@@ -7,6 +7,7 @@ import {
   type TxnRequest,
 } from '../../../gen/etcdserverpb/rpc.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
+import type { CancelSignal } from '../../runtime/cancellation.js';
 import type { Clock } from '../../runtime/clock.js';
 import { ampleMemory } from '../../runtime/memory-plan.js';
 import { TimeSlices } from '../../runtime/time-slices.js';
@@ -22,7 +23,7 @@ import {
 } from '../../state/mvcc/transaction.js';
 import { liveBytesOf, valueBytesOf, type Version } from '../../state/mvcc/version.js';
 import type { ReadView } from '../../state/read-view.js';
-import type { Reply } from '../call/context.js';
+import type { Encode, Reply } from '../call/context.js';
 import { changeTask, noRanges, unchanged, type ReadTask, type Task } from '../call/task.js';
 import { checkDuplicates } from './duplicate-keys.js';
 import { outcomeUnknown, requestErrors } from './errors.js';
@@ -80,6 +81,24 @@ function valueBytesIn({ operations }: TransactionReply): number {
   return bytes;
 }
 
+const versionsIn = ({ operations }: TransactionReply): Version[] =>
+  operations.flatMap(({ versions, reply }) => (reply === undefined ? versions : versionsIn(reply)));
+
+const keyEncoder =
+  (header: Uint8Array, version: Version): Encode =>
+  () =>
+    encodeKey(header, version);
+
+/** Counts the versions that the parts of a response refer to, unless the memory of its request does. */
+function counted(
+  parts: Iterable<Uint8Array>,
+  versions: readonly Version[],
+  { memory, waitingResponses, signal }: ReadView,
+): Iterable<Uint8Array> {
+  if (memory !== undefined || waitingResponses === undefined) return parts;
+  return waitingResponses.sending(parts, { versions }, signal);
+}
+
 /** The service `etcdserverpb.KV`. Each handler checks its request, and returns a task whose response is encoded. */
 export class KeyValueApi {
   readonly #headers: Headers;
@@ -97,11 +116,12 @@ export class KeyValueApi {
   /** A long response is encoded in parts, because it would block the event loop and need much memory. */
   range(request: RangeRequest): ReadTask<EncodedReply> {
     checkRange(request);
-    return this.#rangeTask(request, (reply) => {
+    return this.#rangeTask(request, async (reply, view) => {
       const version = request.rangeEnd.length === 0 && !reply.keysOnly ? reply.versions[0] : undefined;
       // Once the response has begun, no status could send the client to another replica.
       version?.verifyValue?.();
-      return encodeRange(reply, new TimeSlices(this.clock));
+      const { length, parts } = await encodeRange(reply, new TimeSlices(this.clock));
+      return { length, parts: counted(parts, reply.versions, view) };
     });
   }
 
@@ -122,8 +142,9 @@ export class KeyValueApi {
         if (version === undefined || valueBytesOf(version) <= copiedValueLimitBytes)
           return encodeKey(header, version);
         if (isPassedOn) return this.range(requestFor(oneKey(key))).respond(view, revision);
-        const encode = view.runningRead().later(() => encodeKey(header, version));
-        return Object.assign(encode, { valueBytes: valueBytesOf(version) });
+        const encode = view.runningRead().later(keyEncoder(header, version));
+        const held = view.waitingResponses?.later(encode, { versions: [version] }, view.signal) ?? encode;
+        return Object.assign(held, { valueBytes: valueBytesOf(version) });
       },
     };
   }
@@ -132,18 +153,33 @@ export class KeyValueApi {
   async *rangeStream(
     request: RangeRequest,
     run: (task: ReadTask<RangeReply>) => Promise<RangeReply>,
+    signal?: CancelSignal,
   ): AsyncGenerator<Uint8Array> {
     checkStreamedRange(request);
     const slices = new TimeSlices(this.clock);
-    for (const message of encodeRangeStream(await run(this.#rangeTask(request, unchanged)))) {
+    for (const message of await this.#streamOf(request, run, signal)) {
       if (message.length > 0) yield message;
       if (message.length === 0 || slices.isOver(message.length)) await slices.pause();
     }
   }
 
+  /** This is a function of its own, because a generator would keep the reply alive after its messages were dropped. */
+  async #streamOf(
+    request: RangeRequest,
+    run: (task: ReadTask<RangeReply>) => Promise<RangeReply>,
+    signal: CancelSignal | undefined,
+  ): Promise<Iterable<Uint8Array>> {
+    const reply = await run(this.#rangeTask(request, unchanged));
+    const messages = encodeRangeStream(reply);
+    const view = this.#viewFor(signal);
+    const isCounted = request.rangeEnd.length > 0 && view.sharedMemory() !== undefined;
+    // Only a reply of this group has a running read. The copies from other groups have their own pool.
+    return isCounted || reply.read === undefined ? messages : counted(messages, reply.versions, view);
+  }
+
   #rangeTask<Response>(
     request: RangeRequest,
-    respond: (reply: RangeReply) => Response | Promise<Response>,
+    respond: (reply: RangeReply, view: ReadView) => Response | Promise<Response>,
   ): ReadTask<Response> {
     const range = rangeOf(request);
     return {
@@ -154,7 +190,7 @@ export class KeyValueApi {
       isRange: true,
       respond: (view) =>
         this.select(request, range, view).then((reply) =>
-          respond({ ...reply, memory: view.keepForResponse() }),
+          respond({ ...reply, memory: view.keepForResponse() }, view),
         ),
     };
   }
@@ -207,9 +243,11 @@ export class KeyValueApi {
     const put = putOf(request);
     const transaction = single(put);
     if (!request.prevKv) return this.put(transaction);
-    const respond = (outcome: Outcome): Promise<Encoded> =>
-      this.#encodeRunning(Promise.resolve(this.#replyOf(transaction, outcome)), (reply) =>
-        this.#withPrevious(this.#putResponse(outcome), putTags.prevKv, reply),
+    const respond = (outcome: Outcome, signal?: CancelSignal): Promise<Encoded> =>
+      this.#encodeRunning(
+        Promise.resolve(this.#replyOf(transaction, outcome)),
+        this.#viewFor(signal),
+        (reply) => this.#withPrevious(this.#putResponse(outcome), putTags.prevKv, reply),
       );
     return changeTask({ kind: 'transaction', transaction }, respond, [oneKey(put.key)]);
   }
@@ -220,10 +258,10 @@ export class KeyValueApi {
     if (request.key.length === 0) throw requestErrors.emptyKey();
     const range = rangeOf(request);
     const transaction = single({ kind: 'delete', range });
-    const respond = (outcome: Outcome): Encoded | Promise<Encoded> => {
+    const respond = (outcome: Outcome, signal?: CancelSignal): Encoded | Promise<Encoded> => {
       const response = encodeDeletionReply(this.#headers.encodedAt(outcome.revision), outcome.changes);
       if (!request.prevKv) return response;
-      return this.#encodeRunning(this.#longReplyOf(transaction, outcome), (reply) =>
+      return this.#encodeRunning(this.#longReplyOf(transaction, outcome), this.#viewFor(signal), (reply) =>
         this.#withPrevious(response, deletionTags.prevKvs, reply),
       );
     };
@@ -242,16 +280,21 @@ export class KeyValueApi {
   transact(transaction: Transaction, request?: TxnRequest): Task<Encoded> {
     checkDuplicates(transaction);
     const reveals = request === undefined ? noRanges : revealedKeys(request);
-    const respond = (outcome: Outcome): Encoded | Promise<Encoded> => {
+    const respond = (outcome: Outcome, signal?: CancelSignal): Encoded | Promise<Encoded> => {
       const header = this.#headers.encodedAt(outcome.revision);
       const ofPuts = request === undefined ? encodeReplyOfPuts(transaction, header, outcome) : undefined;
       if (ofPuts !== undefined) return ofPuts;
       if (isLoneDeletion(transaction) && reveals.length === 0) return encodeReplyOfDeletion(header, outcome);
       if (readsRanges(transaction))
-        return this.#encodeLong(request, outcome.revision, this.#longReplyOf(transaction, outcome));
+        return this.#encodeLong(
+          request,
+          outcome.revision,
+          this.#longReplyOf(transaction, outcome),
+          this.#viewFor(signal),
+        );
       const reply = this.#replyOf(transaction, outcome);
       return valueBytesIn(reply) > copiedValueLimitBytes
-        ? this.#encodeLong(request, outcome.revision, Promise.resolve(reply))
+        ? this.#encodeLong(request, outcome.revision, Promise.resolve(reply), this.#viewFor(signal))
         : encodeTransactionReply(request, header, reply);
     };
     if (!isReadOnly(transaction)) return changeTask({ kind: 'transaction', transaction }, respond, reveals);
@@ -266,10 +309,10 @@ export class KeyValueApi {
       isRange: false,
       respond: (view, revision) =>
         readsRanges(transaction) || comparedValueBytes(transaction, view) > copiedValueLimitBytes
-          ? this.#encodeLong(request, revision, view.evaluateInSlices(transaction)).then((encoded) =>
+          ? this.#encodeLong(request, revision, view.evaluateInSlices(transaction), view).then((encoded) =>
               sentWithin(view.keepForResponse(), encoded),
             )
-          : respond(view.evaluate(transaction)),
+          : respond(view.evaluate(transaction), view.signal),
     };
   }
 
@@ -284,9 +327,10 @@ export class KeyValueApi {
     request: TxnRequest | undefined,
     revision: number,
     reply: Promise<TransactionReply>,
+    view: ReadView,
   ): Promise<EncodedReply> {
     const header = this.#headers.encodedAt(revision);
-    return this.#encodeRunning(reply, (read) =>
+    return this.#encodeRunning(reply, view, (read) =>
       encodeLongTransaction(request, header, read, new TimeSlices(this.clock)),
     );
   }
@@ -294,10 +338,18 @@ export class KeyValueApi {
   /** Keeps the versions of a reply, whose read has begun in this turn, until they are sent. */
   async #encodeRunning(
     reply: Promise<TransactionReply>,
+    view: ReadView,
     encode: (reply: TransactionReply) => Promise<EncodedReply>,
   ): Promise<EncodedReply> {
     const read = this.backend.view().runningRead();
-    return sentWithin(read, await read.during(reply.then(encode)));
+    const { length, parts } = await read.during(reply.then(encode));
+    return sentWithin(read, { length, parts: counted(parts, versionsIn(await reply), view) });
+  }
+
+  #viewFor(signal: CancelSignal | undefined): ReadView {
+    const view = this.backend.view();
+    view.signal = signal;
+    return view;
   }
 
   /** Adds to a response what the only operation of its transaction has replaced. */

@@ -95,7 +95,7 @@ function keyMethods({ tasks, keyValues: kv }: EtcdServices, traits: Traits): Met
       'onlyKey' in request ? kv.get(request.onlyKey, call.isPassedOn) : kv.range(request),
     ),
     responseStream({ ...keyValues.rangeStream, ...encoded }, traits, (request, call) =>
-      kv.rangeStream(request, (task) => tasks.run(task, call, tasks.groups?.detours.range)),
+      kv.rangeStream(request, (task) => tasks.run(task, call, tasks.groups?.detours.range), call.signal),
     ),
     oneTask({ ...keyValues.put, readKnown: readPutTransaction }, ofWrite(traits), tasks, (request) =>
       kv.put(request),
@@ -181,7 +181,7 @@ function lockMethods(
       elections.proclaim(request, uncancelled(call)),
     ),
     unary(electionService.resign, traits, (request, call) => elections.resign(request, uncancelled(call))),
-    unary(electionService.leader, traits, (request, call) => elections.leader(request, call)),
+    encodedUnary(electionService.leader, traits, (request, call) => elections.leader(request, call)),
     responseStream(electionService.observe, traits, (request, call) =>
       closure.each(call, elections.observe(request, call, call.signal)),
     ),

@@ -12,6 +12,8 @@ export class WatchOutbox {
   /** Resolves after everything that was added so far. Undefined unless a series runs, or responses wait behind one. */
   #last: Promise<void> | undefined;
   #interrupt: (() => void) | undefined;
+  /** What a series sends next. The transport does not refer to it, so `close` frees its events. */
+  #next: EncodeStreamed | undefined;
   #isClosed = false;
 
   constructor(
@@ -31,6 +33,7 @@ export class WatchOutbox {
 
   close(): void {
     this.#isClosed = true;
+    this.#next = undefined;
     this.#interrupt?.();
   }
 
@@ -44,13 +47,20 @@ export class WatchOutbox {
     this.#last = last;
   }
 
+  #takeNext(): EncodeStreamed | undefined {
+    const next = this.#next;
+    this.#next = undefined;
+    return next;
+  }
+
   #transmit(encode: EncodeStreamed): Promise<void> {
     if (this.#isClosed) return Promise.reject(clientCancelled());
+    this.#next = encode;
     return new Promise((resolve, reject) => {
       this.#interrupt = () => reject(clientCancelled());
       this.transport(() => {
         try {
-          return this.#isClosed ? undefined : encode();
+          return this.#takeNext()?.();
         } catch (error) {
           reject(error instanceof Error ? error : toCallError(error));
           return undefined;

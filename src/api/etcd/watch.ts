@@ -8,9 +8,11 @@ import { CallError, clientCancelled } from '../../rpc/call-error.js';
 import type { SendReply } from '../../rpc/handlers.js';
 import { Cancellation } from '../../runtime/cancellation.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
+import { ReadExpired } from '../../runtime/table.js';
 import type { StoreEvent } from '../../state/mvcc/history.js';
 import { unlimited, type KeyRange } from '../../state/mvcc/key-range.js';
-import { isTombstone } from '../../state/mvcc/version.js';
+import { isTombstone, type Version } from '../../state/mvcc/version.js';
+import type { Hold } from '../../state/waiting-responses.js';
 import type { EncodeStreamed, StreamContext } from '../call/context.js';
 import { RequestThrottle } from '../request-throttle.js';
 import { refusalError, toCancelReason } from './errors.js';
@@ -114,6 +116,17 @@ const shortCopyBytes = 16 * 1024;
 const bytesOf = (events: readonly StoreEvent[]): number =>
   events.reduce((sum, event) => sum + eventBytes(event), 0);
 
+function versionsIn(events: readonly StoreEvent[]): Version[] {
+  const versions: Version[] = [];
+  for (const { change, before } of events) {
+    versions.push(change);
+    if (before !== undefined) versions.push(before);
+  }
+  return versions;
+}
+
+const encoderOf = (reply: WatchReply) => (): Uint8Array => encodeWatchReply(reply);
+
 interface Queued {
   readonly request: WatchRequest;
   readonly onTaken: () => void;
@@ -137,6 +150,8 @@ export class WatchStream {
   #lightBytes = 0;
   #nextId = 0n;
   #progressTimer: Timer | undefined;
+  /** Counts the pages of the large revision that is being sent. */
+  #pagesHold: Hold | undefined;
 
   constructor(
     private readonly api: WatchApi,
@@ -357,6 +372,7 @@ export class WatchStream {
         if (this.#isRunning(watch)) await this.#sendLarge(watch, large, transmit);
       } finally {
         api.largeCount -= 1;
+        this.#pagesHold?.release();
         watch.isBusy = false;
         if (this.#isRunning(watch)) api.feed.add(watch);
         else api.feed.delete(watch);
@@ -396,10 +412,21 @@ export class WatchStream {
   }
 
   async *#whileOpen(pages: AsyncIterable<StoreEvent[]>): AsyncGenerator<StoreEvent[]> {
+    let previous: StoreEvent[] = [];
     for await (const page of pages) {
       if (this.#closed.aborted) throw clientCancelled();
+      // A fragment is sent only when the page after it has been read.
+      this.#holdPages(versionsIn([...previous, ...page]));
+      previous = page;
       yield page;
     }
+  }
+
+  /** A message that has begun cannot be completed without its events, so the stream ends if they are dropped. */
+  #holdPages(versions: readonly Version[]): void {
+    const { waitingResponses } = this.api.backend.view();
+    this.#pagesHold?.release();
+    this.#pagesHold = waitingResponses?.add({ versions }, () => this.#fail(new ReadExpired()), this.#closed);
   }
 
   #sendEvents(watch: Watch, events: readonly StoreEvent[], through: number): boolean {
@@ -451,11 +478,17 @@ export class WatchStream {
   /** All responses leave in this order. */
   #sendReply(reply: WatchReply, watch?: Watch): void {
     const onSent = reply.events === undefined ? this.#throttle.begin() : undefined;
-    this.#queueResponse(
-      () => this.#encode(reply, watch),
-      replyOverheadBytes + bytesOf(reply.events ?? []),
-      watch,
-      onSent,
+    const bytes = replyOverheadBytes + bytesOf(reply.events ?? []);
+    const encode = bytes > shortCopyBytes ? this.#heldEncoderOf(reply) : encoderOf(reply);
+    const revision = reply.events?.[0]?.change.modRevision ?? Infinity;
+    this.#queueResponse(() => this.#encode(encode, revision, watch), bytes, watch, onSent);
+  }
+
+  #heldEncoderOf(reply: WatchReply): () => Uint8Array {
+    const { waitingResponses } = this.api.backend.view();
+    const encode = encoderOf(reply);
+    return (
+      waitingResponses?.later(encode, { versions: versionsIn(reply.events ?? []) }, this.#closed) ?? encode
     );
   }
 
@@ -481,13 +514,15 @@ export class WatchStream {
     if (watch !== undefined) watch.unsentBytes += bytes;
   }
 
-  /** Runs when the client can take the response. By then, its values can have been deleted from the state file. */
-  #encode(reply: WatchReply, watch: Watch | undefined): Uint8Array | undefined {
-    if (this.#hasFailed || watch?.hasGap === true) return undefined;
+  /** Runs when the client can take the response. By then, its values can have been dropped, or deleted from the state file. */
+  #encode(encode: () => Uint8Array, revision: number, watch: Watch | undefined): Uint8Array | undefined {
+    const isWithdrawn = this.#hasFailed || watch?.hasGap === true;
     try {
-      return encodeWatchReply(reply);
+      // A withdrawn response is encoded too, because that releases its events.
+      const response = encode();
+      return isWithdrawn ? undefined : response;
     } catch (error) {
-      const revision = reply.events?.[0]?.change.modRevision ?? Infinity;
+      if (isWithdrawn) return undefined;
       const cancellation = watch && this.#removeIfCompacted(watch, revision, error);
       if (cancellation === undefined) this.#fail(error);
       return cancellation;

@@ -12,21 +12,24 @@ import {
   type KeyValueRequest,
   type WriteRequest,
 } from '../../state/codec/wire.js';
+import { copiedValueLimitBytes } from '../../state/limits.js';
 import { clientId, type Request, type Result, type WriteOperation } from '../../state/operation.js';
 import type { ResultFrame } from '../../state/pipeline-frame.js';
 import { operationProblem } from '../../state/validate.js';
+import type { WaitingResponses } from '../../state/waiting-responses.js';
 import type { Call } from '../call/call.js';
-import type { Traits } from '../call/context.js';
+import type { Encode, Reply, Traits } from '../call/context.js';
 import { textTask, type TaskRunner } from '../call/task.js';
-import { duplex, unary, type Method } from '../method.js';
+import { duplex, encodedUnary, unary, type Method } from '../method.js';
 import { SharedDeadline } from './deadlines.js';
 import { describe } from './describe.js';
 import { pipelineMethod } from './pipeline-wire.js';
-import { PipelineServer, releaseResult, type OperationObserver } from './pipeline.js';
+import { PipelineServer, releaseResult, type HeldResult, type OperationObserver } from './pipeline.js';
+import { contentsOf, heapBytesOf, holdFrame, isLongFrame, toKeyValueError } from './waiting-results.js';
 
 export const keyValueService = 'synod.kv.v1.KVService';
 
-const traits: Traits = { permission: 'keys', namesLeader: true };
+const traits: Traits = { permission: 'keys', namesLeader: true, toError: toKeyValueError };
 
 const unexpected = (result: Result): never => {
   throw new Error(`the request returned ${result.kind}`);
@@ -42,7 +45,26 @@ function encodeValue(result: Result): Uint8Array {
   return encoded;
 }
 
-function encodeFrame(frame: ResultFrame): Uint8Array {
+const valueEncoder =
+  (result: Result): Encode =>
+  () =>
+    encodeValue(result);
+
+/** A store of an earlier state version does not record which values it shares with a response. */
+function waitingResponsesOf({ replica }: TaskRunner): WaitingResponses | undefined {
+  const view = replica.view();
+  return view.isAvailable ? view.waitingResponses : undefined;
+}
+
+/** A long value is encoded when its client can take it. */
+function valueReply(tasks: TaskRunner, result: HeldResult, { signal }: Call): Reply {
+  const encode = valueEncoder(result);
+  if (heapBytesOf(result) <= copiedValueLimitBytes) return encode;
+  return waitingResponsesOf(tasks)?.later(encode, contentsOf([result]), signal) ?? encode;
+}
+
+function encodeFrame(sent: ResultFrame | (() => ResultFrame)): Uint8Array {
+  const frame = typeof sent === 'function' ? sent() : sent;
   const encoded = pipelineMethod.responseSerialize(frame);
   for (const { outcome } of frame.results) releaseResult(outcome);
   return encoded;
@@ -78,27 +100,23 @@ export function keyValueMethods(
       path,
       requestDeserialize,
     }: { readonly path: string; readonly requestDeserialize: (bytes: Buffer) => PutRequest },
-    responseSerialize: (result: Result) => Uint8Array,
   ): Method =>
-    unary(
-      { path, requestDeserialize, readKnown: (bytes) => readWriteRequest(kind, bytes), responseSerialize },
+    encodedUnary(
+      { path, requestDeserialize, readKnown: (bytes) => readWriteRequest(kind, bytes) },
       traits,
-      (request: PutRequest | WriteRequest, call) =>
-        execute(tasks, 'write' in request ? request : writeOf(kind, request), call),
+      async (request: PutRequest | WriteRequest, call) => {
+        const result = await execute(tasks, 'write' in request ? request : writeOf(kind, request), call);
+        return kind === 'put-hash' ? valueReply(tasks, result, call) : noBytes;
+      },
     );
   return [
-    unary(
-      {
-        ...{ ...definition.get, readKnown: readGetRequest },
-        responseSerialize: encodeValue,
-      },
-      traits,
-      ({ key }, call) =>
-        execute(tasks, { kind: 'operation', operation: { kind: 'get', key }, session: undefined }, call),
-    ),
-    write('put', definition.put, () => noBytes),
-    write('append', definition.append, () => noBytes),
-    write('put-hash', definition.putHash, encodeValue),
+    encodedUnary({ ...definition.get, readKnown: readGetRequest }, traits, async ({ key }, call) => {
+      const request: Request = { kind: 'operation', operation: { kind: 'get', key }, session: undefined };
+      return valueReply(tasks, await execute(tasks, request, call), call);
+    }),
+    write('put', definition.put),
+    write('append', definition.append),
+    write('put-hash', definition.putHash),
     unary(definition.openSession, traits, async (_request, call) => {
       const result = await execute(tasks, { kind: 'open-session' }, call);
       return result.kind === 'session-opened' ? { clientId: result.clientId } : unexpected(result);
@@ -125,14 +143,27 @@ export function keyValueMethods(
           if (timed.deadline !== deadline) timed = { ...paced, signal: deadline.signal, deadline };
           return timed;
         };
+        let heldFramesSent = Promise.resolve();
+        const sendHeld = (take: () => ResultFrame): void => {
+          heldFramesSent = new Promise((resolve) => send(take, resolve));
+        };
         const stream = new PipelineServer({
-          ...{ send, observer },
+          observer,
+          send: (frame) => {
+            const pool = isLongFrame(frame) ? waitingResponsesOf(tasks) : undefined;
+            if (pool === undefined) send(frame);
+            else sendHeld(holdFrame(frame, pool, call.signal));
+          },
           execute: (request, deadline) => execute(tasks, request, deadline ? within(deadline) : paced),
           startDeadline: (timeoutMs) => new SharedDeadline(timeoutMs, call.signal, replica.queue.clock),
           leader: () => replica.leaderAddress,
           members: () => replica.membersHash,
         });
-        return { onMessage: (frame) => stream.receive(frame), onHalfClose: () => stream.idle() };
+        return {
+          onMessage: (frame) => stream.receive(frame),
+          // The end of the stream would drop the frames that still wait.
+          onHalfClose: () => stream.idle().then(() => heldFramesSent),
+        };
       },
     ),
   ];

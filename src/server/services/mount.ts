@@ -1,5 +1,10 @@
 import type { AccessControl } from '../../api/access/access-control.js';
-import { encodeReply, type EncodeStreamed, type MethodContext } from '../../api/call/context.js';
+import {
+  encodeReply,
+  expectedBytesOf,
+  type EncodeStreamed,
+  type MethodContext,
+} from '../../api/call/context.js';
 import type { Method } from '../../api/method.js';
 import { MethodTable } from '../../api/table.js';
 import {
@@ -51,6 +56,7 @@ export function mount(server: Server, methods: readonly Method[], options: Mount
         encodeReply,
         (request, call, respond, fail) => method.handle(request, contextOf(call), respond, fail),
         hooks,
+        expectedBytesOf,
       );
     else if (method.kind === 'response-stream')
       mountReplyStream(
