@@ -13,6 +13,7 @@ export interface ClusterSettings {
   readonly logsPath: string;
   /** Whether the first group begins at a high slot and revision. */
   readonly isOld: boolean;
+  readonly isInContainer: boolean;
   /** Flags of all replicas. */
   readonly flags: readonly string[];
 }
@@ -98,6 +99,7 @@ export class Cluster {
       this.settings.checkout,
       words,
       join(this.settings.logsPath, `${name}.log`),
+      this.settings.isInContainer,
     );
     this.#processes.push(child);
     return child;

@@ -15,6 +15,7 @@ import { chunkLimitBytes } from '../../src/state/snapshot/format.js';
 
 export const mebibyte = 2 ** 20;
 export const heapBytes = 256 * mebibyte;
+export const containerBytes = 2 * heapBytes;
 
 /** Thresholds that the source does not export; see docs/limits.md and docs/internals/large-stores.md. */
 export const indexedKeyBytes = 1900;

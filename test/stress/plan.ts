@@ -4,18 +4,28 @@ import { MemoryPlan } from '../../src/runtime/memory-plan.js';
 import { seededRandom, type Random } from '../../src/runtime/random.js';
 import { heads, shuffled } from '../scenarios/random-choices.js';
 import { Data, shapes } from './data.js';
-import { heapBytes, mebibyte, pick } from './draws.js';
+import { containerBytes, heapBytes, mebibyte, pick } from './draws.js';
 import { changes } from './features/changes.js';
 import { limits } from './features/limits.js';
 import { methods } from './features/methods.js';
 import { operations } from './features/operations.js';
 import { pools } from './features/pools.js';
 import { readers } from './features/readers.js';
+import { stalledReaders } from './features/stalled-readers.js';
 import { watches } from './features/watches.js';
 import { writers } from './features/writers.js';
 import type { Feature } from './load.js';
 
-const companions = { ...watches, ...readers, ...writers, ...operations, methods, limits, pools };
+const companions = {
+  ...watches,
+  ...readers,
+  ...writers,
+  ...operations,
+  methods,
+  limits,
+  pools,
+  'stalled-readers': stalledReaders,
+};
 const drawnCompanions = 4;
 
 export const featureNames = {
@@ -41,6 +51,8 @@ export interface Plan {
   readonly changes: readonly NamedFeature[];
   readonly companions: readonly NamedFeature[];
   readonly flags: readonly string[];
+  /** Whether the replicas know the limit of their memory, and fit their pools into it. */
+  readonly isInContainer: boolean;
   readonly backupFormat: string;
   readonly durationMs: number;
   readonly scale: number;
@@ -49,6 +61,9 @@ export interface Plan {
 /** Each purpose has its own numbers, so that a seed keeps its sizes when features are left out. */
 export const randomFor = (seed: number, purpose: string): Random =>
   seededRandom(createHash('sha256').update(`${seed} ${purpose}`).digest().readInt32BE());
+
+const fillsPools = (names: readonly string[]): boolean =>
+  names.includes('pools') || names.includes('stalled-readers');
 
 export function planOf(seed: number, { groups, isShort, features }: Choices): Plan {
   const random = randomFor(seed, 'plan');
@@ -79,6 +94,7 @@ export function planOf(seed: number, { groups, isShort, features }: Choices): Pl
     data,
     flags,
     scale,
+    isInContainer: fillsPools(names),
     names: [...new Set([shapeName, ...names])],
     changes: chosenOf(changes),
     companions: chosenOf(companions),
@@ -87,9 +103,8 @@ export function planOf(seed: number, { groups, isShort, features }: Choices): Pl
   };
 }
 
-/** What docs/sizing.md asks for: twice the heap, and the peak of the memory plan if all pools are full at once. */
+/** What docs/sizing.md asks for: twice the heap, and the peak of the memory plan if all pools are full at once with shards. */
 export function memoryLimitOf({ names, data }: Plan): number {
-  if (!names.includes('pools')) return 2 * heapBytes;
-  const { usualPeakBytes, peakBytes } = new MemoryPlan(heapBytes);
-  return mebibyte * Math.round((data.units.length > 1 ? peakBytes : usualPeakBytes) / mebibyte);
+  if (!fillsPools(names) || data.units.length === 1) return containerBytes;
+  return mebibyte * Math.round(new MemoryPlan(heapBytes, containerBytes).peakBytes / mebibyte);
 }

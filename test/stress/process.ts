@@ -10,8 +10,9 @@ const tickMs = 10;
 export class SynodProcess extends TestProcess {
   isKilled = false;
 
-  constructor(checkout: string, words: readonly string[], logPath: string) {
+  constructor(checkout: string, words: readonly string[], logPath: string, isInContainer: boolean) {
     const node = [process.execPath, '--import', import.meta.resolve('./memory-log.js')];
+    if (isInContainer) node.push('--import', import.meta.resolve('./container.js'));
     super(
       [...node, join(checkout, 'build/src/cli/main.js'), ...words],
       { NODE_OPTIONS: `--max-old-space-size=${heapBytes / mebibyte}` },

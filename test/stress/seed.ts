@@ -53,9 +53,17 @@ export async function runSeed(
 ): Promise<void> {
   const stopped = once(verdict.signal, 'abort');
   const directory = await temporaryDirectory();
-  const { data, durationMs, scale, engine, flags } = plan;
+  const { data, durationMs, scale, engine, flags, isInContainer } = plan;
   const cluster = new Cluster(
-    { checkout, logsPath, engine, flags, isOld: plan.seed % 3 === 2, dataPath: directory.path },
+    {
+      checkout,
+      logsPath,
+      engine,
+      flags,
+      isInContainer,
+      isOld: plan.seed % 3 === 2,
+      dataPath: directory.path,
+    },
     verdict,
   );
   const areLeasesRenewed = plan.names.includes('lease-ends');
