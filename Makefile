@@ -1,6 +1,8 @@
 # `make help` lists the targets. Each installs and builds what it needs; Node.js and make are enough.
 # `make test` and `make run` must work with make 3.81, which macOS has, and may start only node, npm and /bin/sh.
 SHELL := /bin/sh
+# Make 3.81 ignores these flags, so no recipe may rely on them. They also keep make 4.3 from searching PATH itself, where it takes a folder for a program.
+.SHELLFLAGS := -eu -c
 .DELETE_ON_ERROR:
 .DEFAULT_GOAL := build
 BIN := node_modules/.bin
@@ -114,11 +116,13 @@ code-cache: build-tests
 	for bundle in $$(find build/src build/test -name '*.bundle.cjs'); do \
 	  node --eval 'require("./build/src/nodejs/code-cache.js").writeCodeCache(process.argv[1])' "$$PWD/$$bundle" || exit; done
 
-# At a terminal the cluster gets a process group of its own (set -m): Ctrl-C would otherwise end make by the signal, and hide the
-# exit code. Only bash can do that in the background too. Otherwise the cluster replaces the shell, so that a signal to make reaches it.
+# In the foreground of a terminal, the cluster gets a process group of its own (set -m): Ctrl-C would otherwise end make by the signal,
+# and hide the exit code. dash cannot do that reliably. Otherwise the cluster replaces the shell, so that a signal to make reaches it.
 run: build ## run a cluster of three replicas on this machine
 	@set -- node build/src/cli/main.js dev $(ARGS); \
-	  if [ -t 0 ] && [ -x /bin/bash ]; then exec /bin/bash -c 'set -m; "$$@"; exit $$?' - "$$@"; fi; exec "$$@"
+	  { read -r _ _ _ _ group _ _ foreground _ < /proc/$$$$/stat; } 2> /dev/null || true; \
+	  if [ -t 0 ] && [ "$${group-}" = "$${foreground-}" ] && [ -x /bin/bash ]; then exec /bin/bash -c 'set -m; "$$@"; exit $$?' - "$$@"; fi; \
+	  exec "$$@"
 
 # Inlining by V8 costs short tests more CPU time than it saves, and simulations fill a small young generation too often.
 test: build-tests ## run the deterministic tests, and then the lab scenarios over gRPC

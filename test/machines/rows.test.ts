@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { freePorts } from '../support/free-ports.js';
+import { hangLimitMs } from '../support/run-settings.js';
 import { until } from '../support/until.js';
 import { armRows } from './arm64.js';
 import { habits } from './habits.js';
@@ -139,8 +140,14 @@ describe('a fresh copy', () => {
       await terminal.printed('stdout', /code=0/);
       terminal.write(`${makeRun} &\n`);
       await terminal.printed('stdout', /code=0[^]*^ready/m);
-      terminal.write('kill -9 $(pgrep --session 0)\n');
+      terminal.write('kill %1; wait; exit\n');
       await terminal.exited;
+      await until('the cluster has stopped', hangLimitMs, () =>
+        fetch(`http://127.0.0.1:${port}/livez`).then(
+          () => undefined,
+          () => true,
+        ),
+      );
     });
   });
 
