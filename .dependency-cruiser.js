@@ -19,7 +19,7 @@ const layers = {
   'etcd-data': ['state', 'runtime'],
   migration: ['etcd-data', 'replica', 'state', 'rpc', 'nodejs', 'runtime'],
   api: ['etcd-data', 'replica', 'state', 'storage', 'replicated-log', 'rpc', 'grpc-server', 'runtime'],
-  status: ['rpc', 'runtime'],
+  status: ['replicated-log', 'rpc', 'runtime'],
   page: ['status', 'api', 'replica', 'state', 'rpc', 'runtime'],
   gateway: ['api', 'rpc', 'grpc-server', 'runtime'],
   backup: [
@@ -85,6 +85,7 @@ const layers = {
     'api',
     'replica',
     'storage',
+    'replicated-log',
     'nodejs',
     'rpc',
     'tls',
@@ -125,7 +126,7 @@ const testPrograms = [
   '^test/differential/stop-at-steps\\.ts$',
   '^test/(setup|no-sockets|progress-reporter|scenarios/run|compatibility/(write-fixtures|surface-write))\\.ts$',
   '^test/mutants/(run|subject|substitution-hook)\\.ts$',
-  '^test/(fuzz/run|stress/(run|memory-log)|grpc-server/fuzz|nodejs/directory-holder|cli/sim/scripted-worker|processes/(many-calls|collect-garbage)|scenarios/durability/(replica-main|slow-sync))\\.ts$',
+  '^test/(fuzz/run|stress/(run|memory-log|container)|grpc-server/fuzz|nodejs/directory-holder|cli/sim/scripted-worker|processes/(many-calls|collect-garbage)|scenarios/durability/(replica-main|slow-sync))\\.ts$',
 ];
 
 /** @type {import('dependency-cruiser').IConfiguration} */

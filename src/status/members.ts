@@ -1,4 +1,4 @@
-import { listedVoters } from './listed-voters.js';
+import { listedVoters } from '../replicated-log/listed-voters.js';
 import type { EndpointStatus, ReachableStatus } from './report.js';
 
 /** A member of a cluster with voters, according to all replicas that have answered. */

@@ -14,7 +14,7 @@ import { addressOfUrl, schemeOfUrl, sortedUrls, urlWith } from '../../replicated
 import { CallError } from '../../rpc/call-error.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import { stateVersionOf } from '../../state/versions.js';
-import { listedVoters } from '../../status/listed-voters.js';
+import { listedVoters } from '../../replicated-log/listed-voters.js';
 import { memberErrors, notOffered } from './errors.js';
 import { Headers, memberNumber } from './header.js';
 

@@ -1,5 +1,5 @@
 import { printable } from '../../runtime/printable.js';
-import { listedVoters } from '../../status/listed-voters.js';
+import { listedVoters } from '../../replicated-log/listed-voters.js';
 import { majorityOf } from '../../status/quorum.js';
 import type { EndpointStatus, PeerReport, ReachableStatus, VotersReport } from '../../status/report.js';
 import { counted, formatDuration } from '../format.js';

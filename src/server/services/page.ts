@@ -9,7 +9,7 @@ import { EventLog, healthFact, leaderFacts, memberFacts, type Fact } from '../..
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { ReplicaStatus } from '../../replica/status.js';
 import type { Server } from '../../rpc/server.js';
-import { listedVoters } from '../../status/listed-voters.js';
+import { listedVoters } from '../../replicated-log/listed-voters.js';
 import { peerAddressBeside } from '../addresses.js';
 import type { CallCounters } from '../monitoring/call-counters.js';
 import { trialOf } from '../monitoring/trial.js';
