@@ -3,8 +3,9 @@ import { run } from './run.js';
 
 const ip = (line: string): void => run('ip', ...line.split(' '));
 
-/** Ephemeral ports before and after `dropNewConnections`. */
-const [usualPorts, newPorts] = ['20000 39999', '40000 49999'];
+/** Ephemeral ports before and after `dropNewConnections`. Later files keep the range, so it must lie above that of `freePorts`. */
+const usualPorts = '32768 39999';
+const newPorts = '40000 49999';
 const portsAfterStranding = '50000 59999';
 /** Of the rules that `heal` deletes. Without it, the deletion of `from all` could match any rule. */
 const healablePriority = 100;
