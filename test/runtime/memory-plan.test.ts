@@ -1,6 +1,5 @@
 import { expect } from 'chai';
 import { readFileSync } from 'node:fs';
-import { cleanupLimitBytes } from '../../src/api/etcd/lock-cleanup.js';
 import { waitingReplyBytes, queueLimitBytes } from '../../src/grpc-server/send-queue.js';
 import { callBytes } from '../../src/grpc-server/stream.js';
 import { maxOverrun } from '../../src/replica/snapshots/compactor.js';
@@ -51,7 +50,6 @@ describe('the memory plan', () => {
   it('counts the limits that it does not set', () => {
     const { ofSessions, ofRequestIds } = recordedRepliesLimitBytes;
     expect(ampleMemory.bytesFor('records')).to.equal(ofSessions + ofRequestIds + authLimitBytes);
-    expect(ampleMemory.bytesFor('lockCleanup')).to.equal(cleanupLimitBytes);
     expect(maxOverrun, 'how often the log counts').to.equal(4);
   });
 

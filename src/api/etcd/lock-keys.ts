@@ -1,7 +1,6 @@
 import {
   Compare_CompareResult as CompareResult,
   Compare_CompareTarget as CompareTarget,
-  type Compare,
   type RequestOp,
   type TxnRequest,
 } from '../../../gen/etcdserverpb/rpc.js';
@@ -20,10 +19,8 @@ export interface ClaimChange {
   readonly key: string;
   /** The change requires the key that was created then; 0 requires that none exists. */
   readonly createRevision?: number;
-  /** Instead of `createRevision`: the change requires that the key was last written then. */
-  readonly modRevision?: number;
-  /** Without it, the key is deleted. Without a value, the key keeps the one that it has. */
-  readonly put?: { readonly value: string | undefined; readonly lease: bigint };
+  /** Without it, the key is deleted. */
+  readonly put?: { readonly value: string; readonly lease: bigint };
 }
 
 export interface Changed {
@@ -36,38 +33,24 @@ export interface Found {
   readonly version: Version | undefined;
 }
 
-function conditionOf({
-  createRevision,
-  modRevision,
-}: ClaimChange): Pick<Compare, 'target' | 'targetUnion'> | undefined {
-  if (modRevision !== undefined)
-    return { target: CompareTarget.MOD, targetUnion: { $case: 'modRevision', value: BigInt(modRevision) } };
-  if (createRevision === undefined) return undefined;
-  return {
-    target: CompareTarget.CREATE,
-    targetUnion: { $case: 'createRevision', value: BigInt(createRevision) },
-  };
-}
-
-function requestOf(change: ClaimChange): TxnRequest {
-  const { key: text, put } = change;
+function requestOf({ key: text, createRevision, put }: ClaimChange): TxnRequest {
   const [key, rangeEnd] = [fromBinaryString(text), Buffer.alloc(0)];
   const request: RequestOp['request'] = put
     ? {
         $case: 'requestPut',
         value: {
           key,
-          value: fromBinaryString(put.value ?? ''),
+          value: fromBinaryString(put.value),
           lease: put.lease,
           prevKv: false,
-          ignoreValue: put.value === undefined,
+          ignoreValue: false,
           ignoreLease: false,
         },
       }
     : { $case: 'requestDeleteRange', value: { key, rangeEnd, prevKv: false } };
-  const condition = conditionOf(change);
-  const compare = condition ? [{ key, rangeEnd, result: CompareResult.EQUAL, ...condition }] : [];
-  return { compare, success: [{ request }], failure: [] };
+  const targetUnion = { $case: 'createRevision', value: BigInt(createRevision ?? 0) } as const;
+  const compare = { key, rangeEnd, result: CompareResult.EQUAL, target: CompareTarget.CREATE, targetUnion };
+  return { compare: createRevision === undefined ? [] : [compare], success: [{ request }], failure: [] };
 }
 
 /** Reads and writes the keys of locks and elections. */

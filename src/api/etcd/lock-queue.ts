@@ -1,12 +1,11 @@
 import { CallError } from '../../rpc/call-error.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
-import type { Random } from '../../runtime/random.js';
+import type { Clock } from '../../runtime/clock.js';
 import { oneKey, withPrefix, type KeyRange } from '../../state/mvcc/key-range.js';
-import { revisionOf, type Version } from '../../state/mvcc/version.js';
-import type { Call } from '../call/call.js';
+import type { Version } from '../../state/mvcc/version.js';
+import { internalCall, type Call } from '../call/call.js';
 import { untimed } from '../call/untimed.js';
-import type { LockCleanup } from './lock-cleanup.js';
-import type { Changed, ClaimChange, Found, LockKeys } from './lock-keys.js';
+import type { Found, LockKeys } from './lock-keys.js';
 import { SharedScans } from './shared-scans.js';
 import { TextMap } from '../../runtime/text-map.js';
 
@@ -30,25 +29,12 @@ export interface AcquiredLock extends ClaimKey {
   readonly revision: number;
 }
 
-/** Calls of this replica with the same key, for instance because a client gave up and called again. A pending cleanup counts as one. */
+/** Calls of this replica with the same key, for instance because a client gave up and called again. */
 interface Callers {
-  readonly key: string;
   count: number;
-  /** The revision of a write of the key with which no caller has acquired the lock. The last caller removes the key if it has not changed since. */
-  unusedRevision: number | undefined;
-}
-
-/** One call that is acquiring a lock. */
-interface Contender {
-  readonly claim: LockClaim;
-  readonly callers: Callers;
-  readonly call: Call;
-  readonly signal: CancelSignal;
-}
-
-interface WrittenClaim {
-  readonly own: ClaimKey;
-  readonly claimedRevision: number;
+  /** A key that the last of them removes, unless one of them acquires the lock. */
+  unused: ClaimKey | undefined;
+  removal: Promise<void> | undefined;
 }
 
 /** The error of a lock or an election. Clients of etcd receive the text alone. */
@@ -60,25 +46,17 @@ const cancelled = (): CallError => lockError('context canceled');
 export const keysOfLock = (name: string): KeyRange => withPrefix(`${name}/`);
 
 /** @throws CallError if the caller has given up, or the key is gone */
-function checkedVersion(own: ClaimKey, { version }: Found, signal: CancelSignal): Version {
+function checkClaim(own: ClaimKey, { version }: Found, signal: CancelSignal): void {
   if (signal.aborted) throw cancelled();
   if (version?.createRevision !== own.createRevision) throw lockError('mutex: session is expired');
-  return version;
 }
 
-function recordUnused(callers: Callers, changed: Changed | undefined): void {
-  if (changed?.succeeded === true)
-    callers.unusedRevision = Math.max(callers.unusedRevision ?? 0, changed.revision);
-}
-
-const requestIdDigits = 32;
+const removalAttempts = 3;
+const removalPauseMs = 500;
 
 /**
  * Acquires locks by the recipe that clients of etcd also follow by themselves: each claim is a key under the name of the lock, and waits
  * until the key before it is gone.
- *
- * The key of a caller who gives up can be removed much later, when another call with the same lease relies on it, possibly at another
- * member. A removal therefore requires that the key is unchanged, and a call writes a key again before it relies on it.
  */
 export class LockQueue {
   readonly scans = new SharedScans(
@@ -90,8 +68,7 @@ export class LockQueue {
 
   constructor(
     readonly keys: LockKeys,
-    private readonly cleanup: LockCleanup,
-    private readonly random: Random,
+    private readonly clock: Clock,
   ) {}
 
   /**
@@ -102,40 +79,45 @@ export class LockQueue {
    */
   async acquire(claim: LockClaim, call: Call, signal: CancelSignal): Promise<AcquiredLock> {
     const key = `${claim.name}/${claim.lease.toString(16)}`;
-    const callers = this.#callers.get(key) ?? { key, count: 0, unusedRevision: undefined };
+    const callers = this.#callers.get(key) ?? { count: 0, unused: undefined, removal: undefined };
     this.#callers.set(key, callers);
-    return this.#asCaller(callers, async () => {
-      const lock = await this.#acquire({ claim, callers, call, signal });
-      callers.unusedRevision = undefined;
+    callers.count += 1;
+    try {
+      await callers.removal;
+      const lock = await this.#acquire(key, claim, callers, call, signal);
+      callers.unused = undefined;
       return lock;
-    });
+    } finally {
+      callers.count -= 1;
+      if (callers.count === 0) this.#leave(key, callers);
+    }
   }
 
-  async #acquire(contender: Contender): Promise<AcquiredLock> {
-    const { claim, callers, call, signal } = contender;
-    const { key } = callers;
-    const { own, claimedRevision } = await this.#claim(contender);
+  async #acquire(
+    key: string,
+    claim: LockClaim,
+    callers: Callers,
+    call: Call,
+    signal: CancelSignal,
+  ): Promise<AcquiredLock> {
+    const { own, isNew, claimedRevision } = await this.#claim(key, claim, call, signal);
+    if (isNew) callers.unused = own;
     let hasWaited = false;
     for (;;) {
       const listed = await this.#placeOf(own, claim.name, signal);
       const { before } = listed;
-      if (before !== undefined) {
-        hasWaited = true;
-        checkedVersion(own, listed, signal);
-        const watched = [oneKey(before.key), oneKey(key)];
-        await untimed(call, () => this.keys.feed.nextChange(watched, listed.revision, signal));
-        continue;
+      if (before === undefined) {
+        // This replica can be behind the others, where the lease may have ended.
+        const latest = hasWaited
+          ? await this.keys.confirmed(oneKey(key), call, () => this.keys.get(key, signal))
+          : listed;
+        checkClaim(own, latest, signal);
+        return { ...own, claimedRevision, revision: latest.revision };
       }
-      // This replica can be behind the others, where the lease may have ended.
-      const latest = hasWaited
-        ? await this.keys.confirmed(oneKey(key), call, () => this.keys.get(key, signal))
-        : listed;
-      const version = checkedVersion(own, latest, signal);
-      const isShared = callers.count > 1 || revisionOf(version) !== claimedRevision;
-      if (!isShared) return { ...own, claimedRevision, revision: latest.revision };
-      const { revision, succeeded } = await this.#rewrite(contender, version, undefined, 'first');
-      if (signal.aborted) throw cancelled();
-      if (succeeded) return { ...own, claimedRevision, revision };
+      [callers.unused, hasWaited] = [own, true];
+      checkClaim(own, listed, signal);
+      const watched = [oneKey(before.key), oneKey(key)];
+      await untimed(call, () => this.keys.feed.nextChange(watched, listed.revision, signal));
     }
   }
 
@@ -157,86 +139,45 @@ export class LockQueue {
     return { revision, version, before };
   }
 
-  /** Creates the key, or takes over that of an earlier claim with this lease. */
-  async #claim(contender: Contender): Promise<WrittenClaim> {
-    const { claim, callers, signal } = contender;
-    const { key } = callers;
-    const put = { value: claim.value ?? '', lease: claim.lease };
-    const unusedAtStart = callers.unusedRevision;
+  /** Creates the key, unless the lease has claimed the lock before. */
+  async #claim(key: string, { name, lease, value }: LockClaim, call: Call, signal: CancelSignal) {
+    const put = { value: value ?? '', lease };
     while (!signal.aborted) {
-      const created = await this.#writeUnused(contender, { key, createRevision: 0, put });
-      if (created.succeeded)
-        return { own: { key, createRevision: created.revision }, claimedRevision: created.revision };
+      const { revision, succeeded } = await this.keys.change({ key, createRevision: 0, put }, call, [
+        keysOfLock(name),
+      ]);
+      if (succeeded)
+        return { own: { key, createRevision: revision }, isNew: true, claimedRevision: revision };
       const { version: present } = await this.keys.get(key, signal);
       if (present === undefined) continue;
       const own: ClaimKey = { key, createRevision: present.createRevision };
-      // Concurrent callers share one write. Otherwise only one of them would succeed in each round.
-      const writtenRevision = revisionOf(present);
-      const isFresh = writtenRevision === callers.unusedRevision && writtenRevision !== unusedAtStart;
-      if (isFresh && present.value === put.value) return { own, claimedRevision: writtenRevision };
-      const { before } = await this.#placeOf(own, claim.name, signal);
-      const place = before === undefined ? 'first' : 'waiting';
-      const rewritten = await this.#rewrite(contender, present, claim.value, place);
-      if (rewritten.succeeded) return { own, claimedRevision: rewritten.revision };
+      if (value !== undefined && present.value !== value) await this.keys.change({ ...own, put }, call);
+      return { own, isNew: false, claimedRevision: revision };
     }
     throw cancelled();
   }
 
-  /** Writes the key again, so that the pending removals of other calls fail. */
-  #rewrite(
-    contender: Contender,
-    present: Version,
-    value: string | undefined,
-    place: 'first' | 'waiting',
-  ): Promise<Changed> {
-    const { claim, callers, call } = contender;
-    const modRevision = revisionOf(present);
-    const { key, createRevision } = present;
-    const put = { value, lease: claim.lease };
-    // A call that fails must not release the lock that another call with this lease has acquired.
-    const mayBeHeld = place === 'first' && modRevision !== callers.unusedRevision;
-    if (mayBeHeld) return this.keys.change({ key, createRevision, put }, call);
-    return this.#writeUnused(contender, { key, modRevision, put });
+  #leave(key: string, callers: Callers): void {
+    const { unused } = callers;
+    callers.unused = undefined;
+    const forget = () => {
+      callers.removal = undefined;
+      if (callers.count === 0) this.#callers.delete(key);
+    };
+    if (unused !== undefined) callers.removal = this.#remove(unused).then(forget);
+    else if (callers.removal === undefined) forget();
   }
 
-  /** Makes a write of the key that is undone unless a caller acquires the lock. */
-  async #writeUnused({ claim, callers, call }: Contender, change: ClaimChange): Promise<Changed> {
-    const requestId = this.random.hex(requestIdDigits);
-    try {
-      const changed = await this.keys.change(change, { ...call, requestId }, [keysOfLock(claim.name)]);
-      recordUnused(callers, changed);
-      return changed;
-    } catch (error) {
-      if (error instanceof CallError && error.reason === 'OUTCOME_UNKNOWN')
-        void this.#asCaller(callers, () => this.#resolveDoubt(callers, change, requestId));
-      throw error;
+  /** If this fails, the key stays until its lease ends. */
+  async #remove(claim: ClaimKey): Promise<void> {
+    const call = internalCall();
+    for (let attempt = 1; attempt <= removalAttempts; attempt += 1) {
+      try {
+        await this.keys.change(claim, call);
+        return;
+      } catch {
+        if (attempt < removalAttempts) await this.clock.sleep(removalPauseMs);
+      }
     }
-  }
-
-  /** The key does not show which call has written it. A retry with the same request id returns the outcome of this write. */
-  async #resolveDoubt(callers: Callers, change: ClaimChange, requestId: string): Promise<void> {
-    recordUnused(callers, await this.cleanup.change(change, requestId));
-  }
-
-  async #asCaller<Result>(callers: Callers, run: () => Promise<Result>): Promise<Result> {
-    callers.count += 1;
-    try {
-      return await run();
-    } finally {
-      callers.count -= 1;
-      if (callers.count === 0) this.#leave(callers);
-    }
-  }
-
-  #leave(callers: Callers): void {
-    const { key, unusedRevision } = callers;
-    if (unusedRevision === undefined) this.#callers.delete(key);
-    else void this.#asCaller(callers, () => this.#remove(callers, unusedRevision));
-  }
-
-  async #remove(callers: Callers, modRevision: number): Promise<void> {
-    await this.cleanup.change({ key: callers.key, modRevision });
-    // A caller that has come meanwhile can have recorded a later write.
-    if (callers.unusedRevision === modRevision) callers.unusedRevision = undefined;
   }
 }

@@ -27,7 +27,6 @@ import { ElectionApi } from './election.js';
 import { toEtcdError, toLockError } from './errors.js';
 import type { KeyValueApi } from './kv.js';
 import type { LeaseApi } from './lease.js';
-import { LockCleanup } from './lock-cleanup.js';
 import type { LockKeys } from './lock-keys.js';
 import { LockQueue } from './lock-queue.js';
 import { LockApi } from './lock.js';
@@ -75,7 +74,7 @@ export function etcdMethods(
     ...keyMethods(services, traits),
     watchMethod(replica, services, { ...traits, outlastsToken: true }),
     ...leaseMethods(services, traits),
-    ...lockMethods(replica, services, { ...traits, toError: toLockError }, settings),
+    ...lockMethods(replica, services, { ...traits, toError: toLockError }, settings.clock),
     ...operatorMethods(replica, settings, common),
     ...authMethods(services.auth, traits),
   ];
@@ -160,10 +159,9 @@ function lockMethods(
   replica: ServiceBackend,
   { leases, lockKeys }: EtcdServices,
   traits: Traits,
-  { clock, random }: EtcdSettings,
+  clock: Clock,
 ): Method[] {
-  const closing = replica.group?.options.closing ?? new Cancellation();
-  const queue = new LockQueue(lockKeys, new LockCleanup(lockKeys, clock, closing), random);
+  const queue = new LockQueue(lockKeys, clock);
   const locks = new LockApi(replica, queue, leases);
   const elections = new ElectionApi(replica, queue, leases);
   const closure = new Closure(replica, isClosedTo);

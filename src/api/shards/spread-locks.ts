@@ -2,7 +2,6 @@ import { KVService as service, type TxnRequest } from '../../../gen/etcdserverpb
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import { TimeSlices } from '../../runtime/time-slices.js';
 import type { KeyRange } from '../../state/mvcc/key-range.js';
-import type { Call } from '../call/call.js';
 import { GroupUnavailable } from '../call/errors.js';
 import type { Detour, TaskRunner } from '../call/task.js';
 import { LockKeys, type Changed } from '../etcd/lock-keys.js';
@@ -24,21 +23,12 @@ export class SpreadLockKeys extends LockKeys {
 
   protected override detourOf(request: TxnRequest): Detour<Changed> {
     const { router } = this.queries;
-    const { path, requestSerialize, responseDeserialize } = service.txn;
-    const changeIn = async (group: number, { requestId }: Call): Promise<Changed> => {
-      const response = await router.links.call(group, {
-        path,
-        request: requestSerialize(request),
-        requestId,
-      });
-      const { header, succeeded } = responseDeserialize(response);
+    const there = async (group: number): Promise<Changed> => {
+      const { header, succeeded } = await router.call(group, service.txn, request);
       return { revision: Number(header?.revision ?? 0), succeeded };
     };
-    return (refusal, { task, call }) => {
-      const here = () => this.tasks.run(task, call);
-      const there = (group: number) => changeIn(group, call);
-      return router.follow(refusal, { here, there }, call.signal);
-    };
+    return (refusal, { task, call }) =>
+      router.follow(refusal, { here: () => this.tasks.run(task, call), there }, call.signal);
   }
 
   /** Waits for groups that are down. */

@@ -18,11 +18,7 @@ describe('an observer of an election', () => {
       run: () => Promise.resolve(),
       replica: { view: () => new ReadView(pair.state, instantClock) },
     };
-    const queue = new LockQueue(
-      new LockKeys(tasks as never, undefined as never),
-      undefined as never,
-      undefined as never,
-    );
+    const queue = new LockQueue(new LockKeys(tasks as never, undefined as never), instantClock);
     const api = new ElectionApi(new WatchedStore(), queue, undefined as never);
     const responses = api.observe({ name: Buffer.from('e') }, internalCall(), new Cancellation());
     const proclaim = (value: string) => pair.run(transaction(putting('e/1', value.repeat(500))));

@@ -10,7 +10,7 @@ import type { SimulatedCluster } from '../../support/simulated-cluster.js';
 /** The methods of a simulated replica, which a test calls without a network. */
 export function etcdApiOf(cluster: SimulatedCluster, id: number): MethodTable {
   const schemes = { clients: 'http', peers: 'http' } as const;
-  const etcd = { clock: cluster.clock, random: seededRandom(seed + id), schemes };
+  const etcd = { clock: cluster.clock, random: seededRandom(seed), schemes };
   const { methods } = storeMethods({ replica: cluster.replica(id), access: undefined, etcd });
   return new MethodTable(methods, undefined);
 }
