@@ -1,5 +1,6 @@
 // Replaces the given compiled program by a bundle with its bytecode, because Node.js needs most of a start to load and compile 800 modules.
-import { readFile, writeFile } from 'node:fs/promises';
+import { readFileSync } from 'node:fs';
+import { writeFile } from 'node:fs/promises';
 import { basename, dirname, relative, resolve } from 'node:path';
 import { build } from 'esbuild';
 import { writeCodeCache } from '../build/src/nodejs/code-cache.js';
@@ -48,9 +49,10 @@ export { ${exported.map((name) => `$${name} as ${name}`)} };`;
 const modules = {
   name: 'modules',
   setup: ({ onLoad }) =>
-    onLoad({ filter: /\.js$/ }, async ({ path }) => {
+    onLoad({ filter: /\.js$/ }, ({ path }) => {
       const url = `new URL(${JSON.stringify(relative(outdir, path))}, bundleUrl).href`;
-      const text = (await readFile(path, 'utf8')).replace(/^#!.*/, '').replaceAll('import.meta.url', url);
+      // esbuild asks for hundreds of modules at once, which can exceed the limit of descriptors.
+      const text = readFileSync(path, 'utf8').replace(/^#!.*/, '').replaceAll('import.meta.url', url);
       return { contents: path.startsWith(resolve('build/src')) ? withConstants(text) : text };
     }),
 };

@@ -20,6 +20,9 @@ export function reviewNpmLog(log) {
   const lines = log.split('\n').filter((line) => line !== '' && !line.includes('EBADENGINE'));
   const isUnpackError = (line) => line.includes('TAR_ENTRY_ERROR');
   for (const line of lines) if (!isUnpackError(line)) console.error(line);
-  const cause = lines.find(isUnpackError)?.replace(/.*TAR_ENTRY_ERROR\s*/, '');
+  // As root of a user namespace, npm 9 cannot set the owners of files, but writes them whole.
+  const cause = lines
+    .find((line) => isUnpackError(line) && !line.includes('chown'))
+    ?.replace(/.*TAR_ENTRY_ERROR\s*/, '');
   return cause === undefined ? undefined : `npm could not unpack a package (${cause})`;
 }
