@@ -22,7 +22,7 @@ export function reviewNpmLog(log) {
   for (const line of lines) if (!isUnpackError(line)) console.error(line);
   // As root of a user namespace, npm 9 cannot set the owners of files, but writes them whole.
   const cause = lines
-    .find((line) => isUnpackError(line) && !line.includes('chown'))
+    .find((line) => isUnpackError(line) && !/, [fl]?chown\b/.test(line))
     ?.replace(/.*TAR_ENTRY_ERROR\s*/, '');
   return cause === undefined ? undefined : `npm could not unpack a package (${cause})`;
 }
