@@ -195,6 +195,14 @@ build/go/.built: $(call files_below,bench/etcd)
 	go build -C bench/etcd -o $(CURDIR)/$(@D)/ . ./load ./delay go.etcd.io/etcd/etcdutl/v3
 	@touch $@
 
+# The older versions of etcd from which a move is tested. Only soak tests use them.
+build/etcd/%/.built: test/differential/etcd/%/go.mod test/differential/etcd/%/go.sum
+	go build -C $(<D) -o $(CURDIR)/$(@D)/etcd go.etcd.io/etcd/server/v3
+	go build -C $(<D) -o $(CURDIR)/$(@D)/etcdutl go.etcd.io/etcd/etcdutl/v3
+	@touch $@
+
+interop: $(if $(if $(FILES),$(filter test/differential/%.soak.test.ts,$(FILES)),$(SYNOD_EXHAUSTIVE)),build/etcd/3.5/.built build/etcd/3.6/.built)
+
 build/interop/.built: $(filter-out %.ts test/interop/package-tools/%,$(call files_below,test/interop)) | build/go/.built build/interop/.shared
 	cd test/interop/go && go build -o $(CURDIR)/build/interop/client .
 	cd test/interop/etcd && go build -o $(CURDIR)/build/interop/etcd/client . && \
