@@ -144,6 +144,9 @@ const defaultEndpoints = loopbackAddresses(defaultPort, defaultReplicaCount);
 
 /** Options of every command that connects to a running cluster. */
 export const connectionOptions = (timeoutMs: number): Option[] => [
+  fileOption('--connections', 'YAML file with the addresses and credentials of Synod, and of etcd').env(
+    'SYNOD_CONNECTIONS',
+  ),
   valueOption(
     '--endpoints <addresses>',
     'comma-separated client addresses or URLs of the replicas',

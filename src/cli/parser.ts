@@ -74,6 +74,11 @@ export function newProgram(
     for (const argument of definition.arguments ?? []) command.addArgument(argument);
     if (notes !== undefined) command.addHelpText('after', notes);
     command.addHelpText('after', `\nExample:\n  $ ${example}\n`).action(async (...parsed: unknown[]) => {
+      const { connections } = command.opts<{ connections?: string }>();
+      if (connections !== undefined) {
+        const { applyConnections } = await import('./config/connections.js');
+        await applyConnections(command, connections, terminal);
+      }
       removeSchemes(command);
       const action = await load();
       // Commander passes the arguments, the flags and the command.

@@ -7,8 +7,12 @@ import { contradictions } from './surface-contradictions.js';
 import type { Shape, Type } from './surface-declarations.js';
 import { describeSurface, factLists, readSurface, releasesFolder, type Surface } from './surface.js';
 
+/** A command that no longer requires a flag still accepts every earlier command line. */
+const isKept = (fact: string, facts: readonly string[]): boolean =>
+  facts.includes(fact) || facts.includes(fact.replace(/ requires --.*/, ' requires no flag'));
+
 const findingsOf = (earlier: Surface, later: Surface): string[] => [
-  ...factLists.flatMap((list) => earlier[list].filter((fact) => !later[list].includes(fact))),
+  ...factLists.flatMap((list) => earlier[list].filter((fact) => !isKept(fact, later[list]))),
   ...brokenDeclarations(earlier.declarations, later.declarations),
 ];
 

@@ -20,11 +20,13 @@ export function serveParser(): Command {
  * @throws CommandFailure
  */
 export async function withConfigFile(commandLine: Command, path: string): Promise<Command> {
-  const bytes = await readFile(path).catch((error: unknown) => {
-    throw wrongUsage(`${path}: cannot be read: ${errorMessage(error)}`);
-  });
+  const format: FileFormat = {
+    settings: settings(),
+    example: 'data-dir: data',
+    adviceOn: () => 'see the flags in synod serve --help',
+  };
   const merged = serveParser();
-  for (const [name, value] of parseConfig(decodeText(bytes), path))
+  for (const [name, value] of await readConfig(path, format))
     merged.setOptionValueWithSource(name, value, 'config');
   for (const [name, value] of Object.entries<unknown>(commandLine.opts())) {
     if (commandLine.getOptionValueSource(name) === 'cli') merged.setOptionValueWithSource(name, value, 'cli');
@@ -37,8 +39,20 @@ export async function withConfigFile(commandLine: Command, path: string): Promis
   }
 }
 
+/** The settings that a kind of file can have. */
+export interface FileFormat {
+  readonly settings: ReadonlyMap<string, Option>;
+  readonly example: string;
+  /** What the error says about an unknown name that resembles no setting. */
+  readonly adviceOn: (name: string) => string;
+}
+
 /** Returns the values by the attribute names of their flags. @throws CommandFailure with every problem and its line */
-function parseConfig(text: string, path: string): ReadonlyMap<string, unknown> {
+export async function readConfig(path: string, format: FileFormat): Promise<ReadonlyMap<string, unknown>> {
+  const bytes = await readFile(path).catch((error: unknown) => {
+    throw wrongUsage(`${path}: cannot be read: ${errorMessage(error)}`);
+  });
+  const text = decodeText(bytes);
   const lineCounter = new LineCounter();
   const place = (offset: number) => `${path}:${lineCounter.linePos(offset).line}`;
   const document = parseDocument(text, { lineCounter, prettyErrors: false });
@@ -49,16 +63,15 @@ function parseConfig(text: string, path: string): ReadonlyMap<string, unknown> {
     const hint = line?.includes('\u00a0') ? `; ${noBreakSpace}` : '';
     throw wrongUsage(`${place(offset)}: ${malformed.message}${hint}`);
   }
-  if (!isMap(document.contents)) throw wrongUsage(`${path}: expected settings, such as "data-dir: data"`);
+  if (!isMap(document.contents)) throw wrongUsage(`${path}: expected settings, such as "${format.example}"`);
 
-  const options = settings();
   const values = new Map<string, unknown>();
   const problems: string[] = [];
   for (const { key, value: node } of document.contents.items) {
     const name = key.toString();
-    const option = options.get(name);
+    const option = format.settings.get(name);
     try {
-      if (option === undefined) throw new RangeError(unknownSetting(name));
+      if (option === undefined) throw new RangeError(unknownSetting(name, format));
       const value = valueOf(option, isAlias(node) ? node.resolve(document) : node);
       if (value !== undefined) values.set(option.attributeName(), value);
     } catch (error) {
@@ -86,10 +99,10 @@ function textOf(node: unknown): string {
   throw new RangeError('Expected a value, in the same syntax as the flag');
 }
 
-function unknownSetting(name: string): string {
+function unknownSetting(name: string, format: FileFormat): string {
   const letters = (text: string) => text.toLowerCase().replaceAll(/[-_]/g, '');
-  const similar = [...settings().keys()].find((known) => letters(known) === letters(name));
-  return `Unknown setting (${similar === undefined ? 'see the flags in synod serve --help' : `did you mean ${similar}?`})`;
+  const similar = [...format.settings.keys()].find((known) => letters(known) === letters(name));
+  return `Unknown setting (${similar === undefined ? format.adviceOn(name) : `did you mean ${similar}?`})`;
 }
 
 const wrongUsage = (message: string): CommandFailure =>

@@ -6,7 +6,7 @@ import { withClusters, type EtcdFlags, type SynodFlags } from './clusters.js';
 import { failureOf, printRehearsal } from './output.js';
 
 interface BackFlags extends SynodFlags {
-  readonly to: string;
+  readonly to?: string;
   readonly toCa?: string;
   readonly toCert?: string;
   readonly toKey?: string;

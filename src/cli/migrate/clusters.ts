@@ -22,7 +22,8 @@ export interface SynodFlags extends CredentialFlags {
 /** The flags for etcd, which begin with `--from` or `--to`. */
 export interface EtcdFlags {
   readonly side: 'from' | 'to';
-  readonly urls: string;
+  /** Undefined if neither the flag nor the file of `--connections` has them. */
+  readonly urls: string | undefined;
   readonly ca?: string | undefined;
   readonly cert?: string | undefined;
   readonly key?: string | undefined;
@@ -41,8 +42,13 @@ function urlOf(text: string, hasCa: boolean, flag: string): Url {
 }
 
 /** @throws CommandFailure */
-export const urlsOf = ({ side, urls, ca }: EtcdFlags): Url[] =>
-  urls.split(',').map((text) => urlOf(text.trim(), Boolean(ca), `--${side}`));
+export function urlsOf({ side, urls, ca }: EtcdFlags): Url[] {
+  if (urls === undefined)
+    throw wrongUsage(
+      `required option '--${side} <urls>' not specified; give it, or the setting etcd in the file of --connections`,
+    );
+  return urls.split(',').map((text) => urlOf(text.trim(), Boolean(ca), `--${side}`));
+}
 
 /** Like etcdctl, these channels send a password without TLS if the URL has none. @throws CommandFailure */
 export async function channelsToEtcd(flags: EtcdFlags): Promise<Client[]> {

@@ -16,7 +16,7 @@ import { urlsOf, withClusters, type EtcdFlags, type SynodFlags } from './cluster
 import { failureOf, printRehearsal } from './output.js';
 
 interface MigrateFlags extends SynodFlags {
-  readonly from: string;
+  readonly from?: string;
   readonly fromCa?: string;
   readonly fromCert?: string;
   readonly fromKey?: string;

@@ -5,7 +5,10 @@ import type { CommandDefinition } from '../parser.js';
 const otherActions = ['fence', 'dryRun', 'changeoverFile'];
 
 const etcdOptions = (side: 'from' | 'to'): Option[] => [
-  new Option(`--${side} <urls>`, 'comma-separated client URLs of etcd').makeOptionMandatory(),
+  new Option(
+    `--${side} <urls>`,
+    'comma-separated client URLs of etcd; required, unless --connections has them',
+  ),
   fileOption(`--${side}-ca`, 'CA certificate of etcd'),
   fileOption(`--${side}-cert`, 'TLS client certificate for etcd'),
   fileOption(`--${side}-key`, `private key for --${side}-cert`),
