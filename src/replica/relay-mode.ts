@@ -6,7 +6,7 @@
 import type { CancelSignal } from '../runtime/cancellation.js';
 import type { Clock } from '../runtime/clock.js';
 import type { Logger } from '../runtime/logger.js';
-import { hasChangedOver, isFencing } from '../state/changeover.js';
+import { hasChangedOver, isFencing, type RelayRoute } from '../state/changeover.js';
 import type { ImportAction } from '../state/import-steps.js';
 import type { ServiceBackend } from './service-backend.js';
 
@@ -19,6 +19,8 @@ export interface RelayModeOptions {
   >;
   /** Absent without a relay. An earlier process of the replica may have had one, so it must still state that none is open. */
   readonly relay: { setMode(mode: RelayMode): void } | undefined;
+  /** Lets `synod migrate` check that the relay leads to its source. */
+  readonly route?: Omit<RelayRoute, 'replicaId'> | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly closing: CancelSignal;
@@ -63,7 +65,7 @@ export class RelayKeeper {
   }
 
   #dueAction(): ImportAction | undefined {
-    const { replica, relay } = this.options;
+    const { replica, relay, route } = this.options;
     const { administration } = replica;
     const { changeover, freeze } = administration;
     if (changeover !== undefined && isFencing(administration))
@@ -73,7 +75,8 @@ export class RelayKeeper {
     if (relay === undefined || this.#isUnusable || freeze !== undefined || hasChangedOver(administration))
       return undefined;
     if ((this.#isCurrent && this.#isListed) || !replica.view().hasChangeovers) return undefined;
-    return { kind: 'open-relay', replicaId: replica.identity.replica };
+    const opening = { kind: 'open-relay', replicaId: replica.identity.replica } as const;
+    return route !== undefined && replica.view().watchesFences ? { ...opening, route } : opening;
   }
 
   async #propose(action: ImportAction): Promise<void> {

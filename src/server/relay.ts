@@ -2,17 +2,33 @@ import { BlockList, connect, isIPv6, type Socket } from 'node:net';
 import { pipeline } from 'node:stream';
 import { descriptorLimit } from '../nodejs/descriptors.js';
 import type { RelayMode } from '../replica/relay-mode.js';
-import { formatAddress, type Address } from '../rpc/address.js';
+import { formatAddress, isLoopback, isWildcard, type Address } from '../rpc/address.js';
 import { answerProbe } from '../rpc/relay-probe.js';
 import type { Gate } from '../rpc/server.js';
 import { errorMessage } from '../runtime/errors.js';
 import type { Logger } from '../runtime/logger.js';
+import type { RelayRoute } from '../state/changeover.js';
 
 export interface RelayConfig {
   readonly listen: Address;
   /** Whether the replica uses TLS there once it serves. Until then, etcd's TLS passes through. */
   readonly hasTls: boolean;
   readonly target: Address;
+}
+
+/** An address that names only this machine gets the host at which the peers reach it. */
+export function routeOf(
+  { listen, hasTls, target }: RelayConfig,
+  peer: Address,
+): Omit<RelayRoute, 'replicaId'> {
+  const urls = [listen, target].flatMap((address) => {
+    if (address.kind !== 'tcp') return [];
+    const isLocal = isLoopback(address) || isWildcard(address);
+    const keepsHost = !isLocal || peer.kind !== 'tcp' || (isLoopback(peer) && !isWildcard(address));
+    const reachable = keepsHost ? address : { ...address, host: peer.host };
+    return `${hasTls ? 'https' : 'http'}://${formatAddress(reachable)}`;
+  });
+  return { target: formatAddress(target), urls };
 }
 
 /** gRPC gives up a connection after this time, and a socket that is not read yet does not report that. */

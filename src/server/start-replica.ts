@@ -11,6 +11,7 @@ import { reachableAddress } from './addresses.js';
 import { Backups } from '../backup/schedule.js';
 import { derivedClusterId } from './cluster-id.js';
 import { replicaConfig, type ReplicaConfig } from './config.js';
+import { routeOf } from './relay.js';
 import { defaultEngine } from './defaults.js';
 import { withKnownAddresses } from './deprecated/single-address.js';
 import { engineNamed } from './engines.js';
@@ -119,6 +120,7 @@ export async function runReplica(config: ReplicaConfig): Promise<VotingReplica> 
     new RelayKeeper({
       replica,
       relay: node.relay,
+      route: config.relay && routeOf(config.relay, config.peerAddress),
       clock: realClock,
       logger,
       closing: closing.signal,

@@ -10,6 +10,9 @@
  *
  * Nor does it stop reads. A replica that relays its clients to etcd therefore registers in the log first, and the store opens only after
  * each such replica has stated that its relay is closed.
+ *
+ * The alarm can be cleared behind the command's back. The command therefore watches etcd until it has stopped, and records what it has
+ * seen. A confirmation is refused after a lapse of the fence, or without such a record, unless it accepts the loss.
  */
 
 import { ChangeoverPhase, type Changeover, type Relays } from '../../gen/synod/admin/v1/admin.js';
@@ -17,7 +20,14 @@ import type { Membership } from '../replicated-log/membership.js';
 import type { Lease } from './mvcc/leases.js';
 
 export { ChangeoverPhase, type Changeover, type Relays };
-export type { Freeze, ImportClaim, ImportReport, ImportSource } from '../../gen/synod/admin/v1/admin.js';
+export type {
+  FenceObservation,
+  Freeze,
+  ImportClaim,
+  ImportReport,
+  ImportSource,
+  RelayRoute,
+} from '../../gen/synod/admin/v1/admin.js';
 
 interface WithChangeover {
   readonly changeover?: Changeover | undefined;
@@ -33,6 +43,12 @@ export const holdsLeases = ({ changeover }: WithChangeover): boolean =>
 /** Whether an import with a fence has opened the store. */
 export const hasChangedOver = (state: WithChangeover): boolean =>
   holdsLeases(state) || state.changeover?.phase === ChangeoverPhase.CONFIRMED;
+
+/** Describes why the store may lack writes that its source has acknowledged after the fence; undefined if it cannot. */
+export function possibleLoss({ loss, sourceUrls, isSourceStopped }: Changeover): string | undefined {
+  const isUnwatched = sourceUrls.length > 0 && !isSourceStopped;
+  return loss ?? (isUnwatched ? 'no command has watched the fence until etcd had stopped' : undefined);
+}
 
 /** A held lease neither expires nor gets a new renewal number, so its number distinguishes it from the leases that were granted here. */
 export const isHeld = (state: WithChangeover, { renewal }: Lease): boolean =>

@@ -1,10 +1,18 @@
 import type { Administration } from './administration.js';
 import { authBytes, authLimitBytes, type Auth } from './auth/auth.js';
-import { hasChangedOver, isFencing, type ImportClaim, type ImportReport } from './changeover.js';
+import {
+  hasChangedOver,
+  isFencing,
+  type FenceObservation,
+  type ImportClaim,
+  type ImportReport,
+  type RelayRoute,
+} from './changeover.js';
 import { highestRequestLimits, restoredRevisionLimit } from './limits.js';
 import type { ImportedChange } from './mvcc/import.js';
 import type { Lease } from './mvcc/leases.js';
 import { initialCounters } from './mvcc/store.js';
+import type { StateVersion } from './versions.js';
 
 /** A time to live of 0 removes the lease, but not its keys. */
 export type ImportedLease = Pick<Lease, 'id' | 'ttlSeconds'>;
@@ -18,17 +26,27 @@ export type ImportAction =
   /** Replaces the users and roles, and opens the store. After a fence, it holds the leases. */
   | { readonly kind: 'finish'; readonly auth: Auth }
   /** Announces the alarm that will stop the writes to the source. No other import can begin until this one is aborted. */
-  | { readonly kind: 'fence'; readonly sourceClusterId: string; readonly alarmId: string }
+  | {
+      readonly kind: 'fence';
+      readonly sourceClusterId: string;
+      readonly alarmId: string;
+      readonly sourceUrls?: readonly string[];
+    }
   /** Ends the unfinished import that has this fence; without an id, any. Its copy stays for the next claim. */
   | { readonly kind: 'abort'; readonly alarmId: string | undefined }
   /** Ends the hold on the imported leases. */
-  | { readonly kind: 'confirm' }
+  | { readonly kind: 'confirm'; readonly acceptsLoss?: boolean }
+  | ({ readonly kind: 'observe' } & Readonly<FenceObservation>)
   /** Takes over an unfinished import at its last whole revision, or closes an empty store. */
   | ({ readonly kind: 'claim' } & Readonly<ImportClaim>)
   | { readonly kind: 'compact'; readonly revision: number }
   | ({ readonly kind: 'report' } & Readonly<ImportReport>)
   /** Also closes an empty store, so that no client of another address can make it unfit for the import. */
-  | { readonly kind: 'open-relay'; readonly replicaId: number }
+  | {
+      readonly kind: 'open-relay';
+      readonly replicaId: number;
+      readonly route?: Omit<RelayRoute, 'replicaId'>;
+    }
   | { readonly kind: 'close-relay'; readonly replicaId: number; readonly alarmId: string }
   | FreezeAction;
 
@@ -38,9 +56,16 @@ export type FreezeAction =
   | { readonly kind: 'thaw'; readonly alarmId: string }
   | { readonly kind: 'hand-over'; readonly alarmId: string; readonly successorClusterId: string };
 
-/** Whether a step needs a state version with changeovers. */
-export const isChangeoverStep = ({ action: { kind } }: ImportStep): boolean =>
-  kind !== 'begin' && kind !== 'changes' && kind !== 'leases' && kind !== 'finish';
+/** Whether a state version has this step. */
+export function isStepOf(
+  { action }: ImportStep,
+  version: Pick<StateVersion, 'hasChangeovers' | 'watchesFences'>,
+): boolean {
+  const { kind } = action;
+  if (kind === 'begin' || kind === 'changes' || kind === 'leases' || kind === 'finish') return true;
+  const isWatching = kind === 'observe' || (kind === 'open-relay' && action.route !== undefined);
+  return isWatching ? version.watchesFences : version.hasChangeovers;
+}
 
 /** A command that copies data of etcd with its revisions. Its number makes it safe to repeat. */
 export interface ImportStep {
@@ -53,6 +78,8 @@ export interface ImportStep {
 }
 
 const runLimitBytes = 64;
+/** For the URLs of a source together, and for the description of a loss. Each replica keeps them for good. */
+const textLimitCharacters = 16_384;
 
 function changeProblem({
   key,
@@ -91,8 +118,15 @@ export function importStepProblem({ run, action }: ImportStep): string | undefin
         ? undefined
         : `the users and roles exceed ${authLimitBytes} bytes`;
     case 'fence':
+      if ((action.sourceUrls ?? []).join().length > textLimitCharacters)
+        return 'the URLs of the source are too long';
+      return action.alarmId === '0' ? 'the alarm has the id 0' : undefined;
     case 'freeze':
       return action.alarmId === '0' ? 'the alarm has the id 0' : undefined;
+    case 'observe':
+      return (action.loss ?? '').length > textLimitCharacters
+        ? 'the description of the loss is too long'
+        : undefined;
     case 'abort':
     case 'confirm':
     case 'claim':

@@ -76,6 +76,7 @@ export interface ViewSource {
     | 'defersDeletions'
     | 'erasesMovedKeys'
     | 'hasChangeovers'
+    | 'watchesFences'
   >;
 }
 
@@ -127,6 +128,10 @@ export class ReadView {
   }
 
   /** See `StateVersion`. */
+  get watchesFences(): boolean {
+    return this.source.version?.watchesFences === true;
+  }
+
   get hasChangeovers(): boolean {
     return this.source.version?.hasChangeovers === true;
   }

@@ -71,6 +71,8 @@ export interface StateVersion {
   readonly reportsVotes: boolean;
   /** An import can be resumed, fence its source, hold its leases and be aborted, and a store can be frozen; see import/. */
   readonly hasChangeovers: boolean;
+  /** A changeover records the members of its source, the targets of the relays, and whether the fence has held; see changeover.ts. */
+  readonly watchesFences: boolean;
   /** A replica writes the snapshot format of the active version, so that replicas that are not upgraded yet can read it. */
   readonly snapshotFormat: number;
   /** Length of the digest. A version can only append fields; see `digestOf`. */
@@ -116,6 +118,7 @@ const initial: StateVersion = {
   hasSessionMetadata: false,
   reportsVotes: false,
   hasChangeovers: false,
+  watchesFences: false,
   snapshotFormat: 1,
   digestBytes: 48,
 };
@@ -219,6 +222,12 @@ const withQuotaHeadroom: StateVersion = {
   hasChangeovers: true,
 };
 
+const withWatchedFences: StateVersion = {
+  ...withQuotaHeadroom,
+  number: 17,
+  watchesFences: true,
+};
+
 const all = [
   initial,
   withWriteHashes,
@@ -236,10 +245,11 @@ const all = [
   withErasures,
   withBoundedSlots,
   withQuotaHeadroom,
+  withWatchedFences,
 ];
 
 /** New clusters start with this version. */
-export const latestVersion = withQuotaHeadroom;
+export const latestVersion = withWatchedFences;
 
 /** The range of state versions that this release can apply. */
 export const stateVersions = { minimum: initial.number, maximum: latestVersion.number } as const;

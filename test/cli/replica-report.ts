@@ -29,7 +29,7 @@ export const replicaReport = (id: number, changes: Partial<ReachableStatus> = {}
   incarnation: 'abc',
   version: '0.5.0',
   commit: '0123abcd',
-  maxStateVersion: 16,
+  maxStateVersion: 17,
   min: 42,
   max: 43,
   applied: 42,

@@ -9,7 +9,7 @@ import {
   canBeginImport,
   copiedRevision,
   importStepProblem,
-  isChangeoverStep,
+  isStepOf,
   type ImportStep,
 } from '../../state/import-steps.js';
 import { checkAdministration } from '../call/availability.js';
@@ -46,6 +46,8 @@ function stateOf(replica: ServiceBackend, call: Call): ApplyResponse {
     hasShards: administration.sharding !== undefined,
     hasAccessFile: call.access?.file !== undefined,
     quotaCount: administration.quotas?.entries.length ?? 0,
+    canWatch: view.watchesFences,
+    relayRoutes: (administration.relays?.routes ?? []).filter(({ replicaId }) => relays.includes(replicaId)),
   };
 }
 
@@ -54,11 +56,9 @@ export const importMethod = (replica: ServiceBackend): Method =>
   unary(service.apply, { permission: 'admin', waitsForLeader: true }, async ({ step: message }, context) => {
     const call = { ...context, waitsForLeader: context.clusterId === undefined };
     const step = message && parseField(() => importStepFromWire(message));
-    const needsChangeovers = step !== undefined && isChangeoverStep(step);
-    if (step === undefined || (needsChangeovers && !replica.view().hasChangeovers))
-      await barrier(call, replica);
+    if (step === undefined || !isStepOf(step, replica.view())) await barrier(call, replica);
     checkAdministration(replica, 'data cannot be imported');
-    if (needsChangeovers && !replica.view().hasChangeovers) throw notUpgraded('etcd cannot be fenced');
+    if (step !== undefined && !isStepOf(step, replica.view())) throw notUpgraded('etcd cannot be fenced');
     const result = step && (await frontendFor(call, replica).propose(admitted(step, call), call));
     if (result !== undefined && result.kind !== 'administered')
       throw new Error(`import returned ${result.kind}`);

@@ -122,11 +122,13 @@ function actionToWire(action: ImportAction): wire.ImportStep['action'] {
     case 'finish':
       return { $case: 'finish', value: authToWire(action.auth) };
     case 'fence':
-      return { $case: 'fence', value: { sourceClusterId: action.sourceClusterId, alarmId: action.alarmId } };
+      return { $case: 'fence', value: { ...action, sourceUrls: [...(action.sourceUrls ?? [])] } };
     case 'abort':
       return { $case: 'abort', value: { alarmId: action.alarmId ?? '0' } };
     case 'confirm':
-      return { $case: 'confirm', value: {} };
+      return { $case: 'confirm', value: { acceptsLoss: action.acceptsLoss === true } };
+    case 'observe':
+      return { $case: 'observe', value: action };
     case 'claim':
       return { $case: 'claim', value: action };
     case 'compact':
@@ -134,7 +136,8 @@ function actionToWire(action: ImportAction): wire.ImportStep['action'] {
     case 'report':
       return { $case: 'report', value: action };
     case 'open-relay':
-      return { $case: 'openRelay', value: action.replicaId };
+      if (action.route === undefined) return { $case: 'openRelay', value: action.replicaId };
+      return { $case: 'openRoutedRelay', value: { ...action.route, replicaId: action.replicaId } };
     case 'close-relay':
       return { $case: 'closeRelay', value: action };
     case 'freeze':
@@ -164,7 +167,9 @@ function actionFromWire(action: wire.ImportStep['action']): ImportAction {
     case 'abort':
       return { kind: 'abort', alarmId: action.value.alarmId === '0' ? undefined : action.value.alarmId };
     case 'confirm':
-      return { kind: 'confirm' };
+      return { ...action.value, kind: 'confirm' };
+    case 'observe':
+      return { ...action.value, kind: 'observe' };
     case 'claim':
       return { ...action.value, kind: 'claim' };
     case 'compact':
@@ -173,6 +178,10 @@ function actionFromWire(action: wire.ImportStep['action']): ImportAction {
       return { ...action.value, kind: 'report' };
     case 'openRelay':
       return { kind: 'open-relay', replicaId: action.value };
+    case 'openRoutedRelay': {
+      const { replicaId, ...route } = action.value;
+      return { kind: 'open-relay', replicaId, route };
+    }
     case 'closeRelay':
       return { ...action.value, kind: 'close-relay' };
     case 'freeze':

@@ -1,11 +1,11 @@
 import type { Membership } from '../../replicated-log/membership.js';
-import { isChangeoverStep, type ImportAction, type ImportStep } from '../import-steps.js';
+import { isStepOf, type ImportAction, type ImportStep } from '../import-steps.js';
 import { exceedsQuota, usedBytes, type ClusterLimits } from '../quota.js';
 import type { StateVersion } from '../versions.js';
 import { beginProblem, claim, takenOver, withReport } from './claim.js';
 import { compactCopy, emptied, importChanges, importLease, type ImportTarget } from './copy.js';
 import { applyFreezeStep } from './freeze.js';
-import { abort, closeRelay, confirm, fence, finish, openRelay } from './opening.js';
+import { abort, closeRelay, confirm, fence, finish, observe, openRelay } from './opening.js';
 
 /** The other parts of the state on which a step depends. */
 interface Rules {
@@ -20,14 +20,15 @@ type NumberedAction = Extract<ImportAction, { readonly kind: NumberedKind }>;
 /** Returns a problem if the step is rejected. If it has changed the store before, its import cannot continue. */
 export function applyImportStep(target: ImportTarget, step: ImportStep, rules: Rules): ImportTarget | string {
   const { action } = step;
-  if (isChangeoverStep(step) && !rules.version.hasChangeovers) return 'not available';
+  if (!isStepOf(step, rules.version)) return 'not available';
   if (action.kind === 'freeze' || action.kind === 'thaw' || action.kind === 'hand-over')
     return applyFreezeStep(target, step, action);
   if (target.administration.freeze !== undefined) return 'the cluster is frozen';
   if (action.kind === 'abort') return abort(target, action.alarmId);
-  if (action.kind === 'confirm') return confirm(target);
+  if (action.kind === 'confirm') return confirm(target, action.acceptsLoss === true);
+  if (action.kind === 'observe') return observe(target, action);
   if (action.kind === 'claim') return claim(target, step, action);
-  if (action.kind === 'open-relay') return openRelay(target, action.replicaId, rules.membership);
+  if (action.kind === 'open-relay') return openRelay(target, action, rules.membership);
   if (action.kind === 'close-relay') return closeRelay(target, action.replicaId, action.alarmId);
   const { administration: before, store } = target;
   const { run, number } = step;
@@ -63,7 +64,7 @@ function applyNumbered(target: ImportTarget, action: NumberedAction, rules: Rule
       for (const lease of action.leases) importLease(store, lease);
       return target;
     case 'fence':
-      return fence(target, action.sourceClusterId, action.alarmId);
+      return fence(target, action, version);
     case 'finish':
       return finish(target, action.auth, membership);
   }

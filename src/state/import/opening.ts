@@ -9,15 +9,18 @@ import {
   isFencing,
   isHeld,
   openRelays,
+  possibleLoss,
+  type FenceObservation,
 } from '../changeover.js';
-import { canBeginImport } from '../import-steps.js';
+import { canBeginImport, type ImportAction } from '../import-steps.js';
+import type { StateVersion } from '../versions.js';
 import { beginProblem } from './claim.js';
 import { emptied, importLease, renewAll, type ImportTarget } from './copy.js';
 
 export function fence(
   { administration, store }: ImportTarget,
-  sourceClusterId: string,
-  alarmId: string,
+  { sourceClusterId, alarmId, sourceUrls = [] }: Extract<ImportAction, { kind: 'fence' }>,
+  version: StateVersion,
 ): ImportTarget | string {
   if (isFencing(administration)) return 'the import already has a fence';
   const changeover = {
@@ -26,6 +29,9 @@ export function fence(
     alarmId,
     revision: 0,
     lastRenewal: 0,
+    sourceUrls: version.watchesFences ? [...sourceUrls] : [],
+    loss: undefined,
+    isSourceStopped: false,
   };
   return { store, administration: { ...administration, changeover } };
 }
@@ -68,12 +74,31 @@ export function abort(target: ImportTarget, alarmId: string | undefined): Import
   return { store, administration: { ...before, importRun: '', importStep, changeover, source } };
 }
 
-export function confirm(target: ImportTarget): ImportTarget | string {
+const notFinished = 'no import with a fence has finished';
+
+/** A loss is never forgotten, and what was known at the confirmation about the stop of the source stays. */
+export function observe(
+  { administration, store }: ImportTarget,
+  seen: FenceObservation,
+): ImportTarget | string {
+  const { changeover: before } = administration;
+  if (before === undefined || !hasChangedOver(administration)) return notFinished;
+  const isStopped = holdsLeases(administration) ? seen.isSourceStopped : undefined;
+  const changeover = {
+    ...before,
+    loss: seen.loss ?? before.loss,
+    isSourceStopped: isStopped ?? before.isSourceStopped,
+  };
+  return { store, administration: { ...administration, changeover } };
+}
+
+export function confirm(target: ImportTarget, acceptsLoss: boolean): ImportTarget | string {
   const { administration, store } = target;
   const { changeover } = administration;
-  if (changeover === undefined || !hasChangedOver(administration))
-    return 'no import with a fence has finished';
+  if (changeover === undefined || !hasChangedOver(administration)) return notFinished;
   if (!holdsLeases(administration)) return target;
+  const loss = acceptsLoss ? undefined : possibleLoss(changeover);
+  if (loss !== undefined) return loss;
   // The source can have renewed a lease until now.
   for (const lease of store.leases.view().entries())
     if (isHeld(administration, lease)) importLease(store, lease);
@@ -83,14 +108,19 @@ export function confirm(target: ImportTarget): ImportTarget | string {
 
 export function openRelay(
   target: ImportTarget,
-  replicaId: number,
+  { replicaId, route }: Extract<ImportAction, { kind: 'open-relay' }>,
   membership: Membership,
 ): ImportTarget | string {
   const problem = beginProblem(target);
   if (problem !== undefined) return problem;
   const { administration, store } = target.administration.isImporting ? target : emptied(target, 0);
   const others = openRelays(administration, membership).filter((id) => id !== replicaId);
-  return { store, administration: { ...administration, relays: { replicaIds: [...others, replicaId] } } };
+  const routes = (administration.relays?.routes ?? []).filter((other) => others.includes(other.replicaId));
+  if (route !== undefined) routes.push({ ...route, replicaId });
+  return {
+    store,
+    administration: { ...administration, relays: { replicaIds: [...others, replicaId], routes } },
+  };
 }
 
 /** The statement holds for one fence, because the relay opens again after an abort. */
@@ -99,5 +129,5 @@ export function closeRelay(target: ImportTarget, replicaId: number, alarmId: str
   const { relays, changeover } = administration;
   if (relays === undefined || !isFencing(administration) || changeover?.alarmId !== alarmId) return target;
   const replicaIds = relays.replicaIds.filter((id) => id !== replicaId);
-  return { store, administration: { ...administration, relays: { replicaIds } } };
+  return { store, administration: { ...administration, relays: { ...relays, replicaIds } } };
 }

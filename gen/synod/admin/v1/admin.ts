@@ -66,6 +66,10 @@ export interface ApplyResponse {
   hasAccessFile: boolean;
   /** Number of prefixes that have a quota. */
   quotaCount: number;
+  /** The state version is at least 17, and so records whether a fence has held. */
+  canWatch: boolean;
+  /** Where the relays in `relays` lead. A relay that has opened before state version 17 is missing. */
+  relayRoutes: RelayRoute[];
 }
 
 /** ImportStep is one command of an import. */
@@ -121,6 +125,10 @@ export interface ImportStep {
     | //
     /** Makes the freeze with this alarm id final. */
     { $case: "handOver"; value: Freeze }
+    | { $case: "observe"; value: FenceObservation }
+    | //
+    /** As `open_relay`, and records where the relay leads. */
+    { $case: "openRoutedRelay"; value: RelayRoute }
     | undefined;
 }
 
@@ -188,6 +196,24 @@ export interface ClosedRelay {
 
 export interface Relays {
   replicaIds: number[];
+  routes: RelayRoute[];
+}
+
+export interface RelayRoute {
+  replicaId: number;
+  /** The address to which the relay connects. */
+  target: string;
+  /** The URLs at which another machine can probably reach that server. */
+  urls: string[];
+}
+
+/**
+ * FenceObservation is what a command has seen of the source after the store has opened. An absent
+ * field leaves that of Changeover as it is.
+ */
+export interface FenceObservation {
+  loss?: string | undefined;
+  isSourceStopped?: boolean | undefined;
 }
 
 /** Freeze records that the store is closed for a return to etcd. */
@@ -201,6 +227,8 @@ export interface ImportFence {
   sourceClusterId: string;
   /** The member id under which the alarm is raised. Each attempt invents its own. */
   alarmId: string;
+  /** One client URL for each member of the source. Ignored before state version 17. */
+  sourceUrls: string[];
 }
 
 export interface ImportAbort {
@@ -210,6 +238,8 @@ export interface ImportAbort {
 
 /** ImportConfirmation is the operator's statement that the source is stopped and cannot restart. */
 export interface ImportConfirmation {
+  /** Confirms although the source may have accepted writes that this cluster lacks. */
+  acceptsLoss: boolean;
 }
 
 /** Changeover records the last import that has fenced its source. */
@@ -221,6 +251,14 @@ export interface Changeover {
   revision: number;
   /** The highest renewal number of an imported lease when the store was opened, or 0. */
   lastRenewal: number;
+  /** One client URL for each member of the source. Empty if a release before 0.7.0 has fenced it. */
+  sourceUrls: string[];
+  /** Describes how the fence has lapsed, so that writes or locks may have been lost. */
+  loss?:
+    | string
+    | undefined;
+  /** A command has watched the source until all of its members had stopped. */
+  isSourceStopped: boolean;
 }
 
 export interface ImportedChanges {
@@ -481,6 +519,8 @@ function createBaseApplyResponse(): ApplyResponse {
     hasShards: false,
     hasAccessFile: false,
     quotaCount: 0,
+    canWatch: false,
+    relayRoutes: [],
   };
 }
 
@@ -532,6 +572,12 @@ export const ApplyResponse: MessageFns<ApplyResponse> = {
     }
     if (message.quotaCount !== 0) {
       writer.uint32(104).uint64(message.quotaCount);
+    }
+    if (message.canWatch !== false) {
+      writer.uint32(112).bool(message.canWatch);
+    }
+    for (const v of message.relayRoutes) {
+      RelayRoute.encode(v!, writer.uint32(122).fork()).join();
     }
     return writer;
   },
@@ -673,6 +719,22 @@ export const ApplyResponse: MessageFns<ApplyResponse> = {
             message.quotaCount = longToNumber(reader.uint64());
             continue;
           }
+          case 14: {
+            if (tag !== 112) {
+              break;
+            }
+
+            message.canWatch = reader.bool();
+            continue;
+          }
+          case 15: {
+            if (tag !== 122) {
+              break;
+            }
+
+            message.relayRoutes.push(RelayRoute.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -743,6 +805,12 @@ export const ImportStep: MessageFns<ImportStep> = {
         break;
       case "handOver":
         Freeze.encode(message.action.value, writer.uint32(138).fork()).join();
+        break;
+      case "observe":
+        FenceObservation.encode(message.action.value, writer.uint32(146).fork()).join();
+        break;
+      case "openRoutedRelay":
+        RelayRoute.encode(message.action.value, writer.uint32(154).fork()).join();
         break;
     }
     return writer;
@@ -895,6 +963,22 @@ export const ImportStep: MessageFns<ImportStep> = {
             }
 
             message.action = { $case: "handOver", value: Freeze.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 18: {
+            if (tag !== 146) {
+              break;
+            }
+
+            message.action = { $case: "observe", value: FenceObservation.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 19: {
+            if (tag !== 154) {
+              break;
+            }
+
+            message.action = { $case: "openRoutedRelay", value: RelayRoute.decode(reader, reader.uint32()) };
             continue;
           }
         }
@@ -1395,7 +1479,7 @@ export const ClosedRelay: MessageFns<ClosedRelay> = {
 };
 
 function createBaseRelays(): Relays {
-  return { replicaIds: [] };
+  return { replicaIds: [], routes: [] };
 }
 
 export const Relays: MessageFns<Relays> = {
@@ -1406,6 +1490,9 @@ export const Relays: MessageFns<Relays> = {
         writer.uint64(v);
       }
       writer.join();
+    }
+    for (const v of message.routes) {
+      RelayRoute.encode(v!, writer.uint32(18).fork()).join();
     }
     return writer;
   },
@@ -1440,6 +1527,139 @@ export const Relays: MessageFns<Relays> = {
             }
 
             break;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.routes.push(RelayRoute.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseRelayRoute(): RelayRoute {
+  return { replicaId: 0, target: "", urls: [] };
+}
+
+export const RelayRoute: MessageFns<RelayRoute> = {
+  encode(message: RelayRoute, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.replicaId !== 0) {
+      writer.uint32(8).uint64(message.replicaId);
+    }
+    if (message.target !== "") {
+      writer.uint32(18).string(message.target);
+    }
+    for (const v of message.urls) {
+      writer.uint32(26).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RelayRoute {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRelayRoute();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.replicaId = longToNumber(reader.uint64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.target = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.urls.push(reader.string());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseFenceObservation(): FenceObservation {
+  return { loss: undefined, isSourceStopped: undefined };
+}
+
+export const FenceObservation: MessageFns<FenceObservation> = {
+  encode(message: FenceObservation, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.loss !== undefined) {
+      writer.uint32(10).string(message.loss);
+    }
+    if (message.isSourceStopped !== undefined) {
+      writer.uint32(16).bool(message.isSourceStopped);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): FenceObservation {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseFenceObservation();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.loss = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.isSourceStopped = reader.bool();
+            continue;
           }
         }
         if ((tag & 7) === 4 || tag === 0) {
@@ -1512,7 +1732,7 @@ export const Freeze: MessageFns<Freeze> = {
 };
 
 function createBaseImportFence(): ImportFence {
-  return { sourceClusterId: "0", alarmId: "0" };
+  return { sourceClusterId: "0", alarmId: "0", sourceUrls: [] };
 }
 
 export const ImportFence: MessageFns<ImportFence> = {
@@ -1522,6 +1742,9 @@ export const ImportFence: MessageFns<ImportFence> = {
     }
     if (message.alarmId !== "0") {
       writer.uint32(16).uint64(message.alarmId);
+    }
+    for (const v of message.sourceUrls) {
+      writer.uint32(26).string(v!);
     }
     return writer;
   },
@@ -1553,6 +1776,14 @@ export const ImportFence: MessageFns<ImportFence> = {
             }
 
             message.alarmId = reader.uint64().toString();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.sourceUrls.push(reader.string());
             continue;
           }
         }
@@ -1615,11 +1846,14 @@ export const ImportAbort: MessageFns<ImportAbort> = {
 };
 
 function createBaseImportConfirmation(): ImportConfirmation {
-  return {};
+  return { acceptsLoss: false };
 }
 
 export const ImportConfirmation: MessageFns<ImportConfirmation> = {
-  encode(_: ImportConfirmation, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+  encode(message: ImportConfirmation, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.acceptsLoss !== false) {
+      writer.uint32(8).bool(message.acceptsLoss);
+    }
     return writer;
   },
 
@@ -1636,6 +1870,14 @@ export const ImportConfirmation: MessageFns<ImportConfirmation> = {
       while (reader.pos < end) {
         const tag = reader.uint32();
         switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.acceptsLoss = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1650,7 +1892,16 @@ export const ImportConfirmation: MessageFns<ImportConfirmation> = {
 };
 
 function createBaseChangeover(): Changeover {
-  return { phase: 0, sourceClusterId: "0", alarmId: "0", revision: 0, lastRenewal: 0 };
+  return {
+    phase: 0,
+    sourceClusterId: "0",
+    alarmId: "0",
+    revision: 0,
+    lastRenewal: 0,
+    sourceUrls: [],
+    loss: undefined,
+    isSourceStopped: false,
+  };
 }
 
 export const Changeover: MessageFns<Changeover> = {
@@ -1669,6 +1920,15 @@ export const Changeover: MessageFns<Changeover> = {
     }
     if (message.lastRenewal !== 0) {
       writer.uint32(40).uint64(message.lastRenewal);
+    }
+    for (const v of message.sourceUrls) {
+      writer.uint32(50).string(v!);
+    }
+    if (message.loss !== undefined) {
+      writer.uint32(58).string(message.loss);
+    }
+    if (message.isSourceStopped !== false) {
+      writer.uint32(64).bool(message.isSourceStopped);
     }
     return writer;
   },
@@ -1724,6 +1984,30 @@ export const Changeover: MessageFns<Changeover> = {
             }
 
             message.lastRenewal = longToNumber(reader.uint64());
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.sourceUrls.push(reader.string());
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.loss = reader.string();
+            continue;
+          }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.isSourceStopped = reader.bool();
             continue;
           }
         }
