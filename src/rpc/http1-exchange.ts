@@ -1,5 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
+import type { Writable } from 'node:stream';
 import type { HttpApi, HttpExchange } from '../grpc-server/http-exchange.js';
 
 /** Clients keep connections in pools, and do not retry a POST that meets a closing one. */
@@ -8,22 +9,19 @@ const idleMs = 600_000;
 const keepAliveMs = 60_000;
 /** Limit of the requests that a client sends before it has the response to an earlier one. */
 const pipelinedLimit = 64;
+/** Node.js reports only the end of a whole write, so a longer one would hide that a slow client is reading. */
+const pieceBytes = 16 * 1024;
 
 const pipelinedCounts = new WeakMap<Socket, number>();
-
-/** The public counters of a socket change only when a whole write has ended. Node.js uses this one for its own timeouts. */
-function queuedBytesOf(socket: Socket): number {
-  const handle: unknown = Reflect.get(socket, '_handle');
-  return typeof handle === 'object' && handle !== null
-    ? Number(Reflect.get(handle, 'writeQueueSize') ?? 0)
-    : 0;
-}
 
 class Http1Exchange implements HttpExchange {
   readonly request: HttpExchange['request'];
   readonly socket: Socket;
   onClose: (() => void) | undefined;
+  takenBytes = 0;
   #isClosed = false;
+  /** Resolves when the write in pieces that is under way has ended. */
+  #writing: Promise<void> | undefined;
   #onReadable: (() => void) | undefined;
   #onWritten: (() => void) | undefined;
 
@@ -51,10 +49,6 @@ class Http1Exchange implements HttpExchange {
     });
   }
 
-  get takenBytes(): number {
-    return this.socket.bytesWritten - queuedBytesOf(this.socket);
-  }
-
   async read(): Promise<Buffer | undefined> {
     while (!this.#isClosed) {
       const bytes = this.incoming.read() as Buffer | null;
@@ -72,14 +66,46 @@ class Http1Exchange implements HttpExchange {
 
   write(bytes: Uint8Array): Promise<void> {
     if (this.#isClosed) return Promise.resolve();
+    if (bytes.length <= pieceBytes) return this.#writePiece(this.response, bytes);
+    const isChunked = this.incoming.httpVersion === '1.1' && this.incoming.method !== 'HEAD';
+    const written = isChunked ? this.#writeChunk(bytes) : this.#writePieces(this.response, bytes);
+    this.#writing = written.then(() => {
+      this.#writing = undefined;
+    });
+    return this.#writing;
+  }
+
+  /** The response would make a chunk of each piece, so this frames the chunk itself. */
+  async #writeChunk(bytes: Uint8Array): Promise<void> {
+    if (!this.response.headersSent) this.response.flushHeaders();
+    this.socket.write(`${bytes.length.toString(16)}\r\n`);
+    await this.#writePieces(this.socket, bytes);
+    if (!this.#isClosed) this.socket.write('\r\n');
+  }
+
+  async #writePieces(target: Writable, bytes: Uint8Array): Promise<void> {
+    for (let offset = 0; offset < bytes.length && !this.#isClosed; offset += pieceBytes)
+      await this.#writePiece(target, bytes.subarray(offset, offset + pieceBytes));
+  }
+
+  #writePiece(target: Writable, piece: Uint8Array): Promise<void> {
     return new Promise((resolve) => {
       this.#onWritten = resolve;
-      this.response.write(bytes, () => resolve());
+      target.write(piece, (error) => {
+        if (error instanceof Error) {
+          // The exchange closes in a later turn, and that ends the wait.
+          this.abort();
+          return;
+        }
+        this.takenBytes += piece.length;
+        resolve();
+      });
     });
   }
 
   end(bytes: Uint8Array): void {
-    if (!this.#isClosed) this.response.end(bytes);
+    if (this.#writing !== undefined) void this.#writing.then(() => this.end(bytes));
+    else if (!this.#isClosed) this.response.end(bytes);
   }
 
   abort(): void {
