@@ -6,6 +6,7 @@ import type { CancelSignal } from '../runtime/cancellation.js';
 import type { Clock } from '../runtime/clock.js';
 import { Listeners } from '../runtime/events.js';
 import type { Logger } from '../runtime/logger.js';
+import { ampleMemory, type MemoryPlan } from '../runtime/memory-plan.js';
 import type { Random } from '../runtime/random.js';
 import { initialAdministration } from '../state/administration.js';
 import { coversEarlierCopies, decodeResult, encodeResult } from '../state/codec/result-wire.js';
@@ -14,6 +15,7 @@ import { KeyValueStateMachine, type ApplyObserver } from '../state/machine.js';
 import type { Result } from '../state/operation.js';
 import { ReadView } from '../state/read-view.js';
 import { withMembership } from '../state/versions.js';
+import { WaitingResponses } from '../state/waiting-responses.js';
 import { KeyValueFrontend } from './frontend.js';
 import { ReadProbe } from './read-probe.js';
 import type { RequestQueue } from './request-queue.js';
@@ -38,6 +40,8 @@ export interface PrimaryBackupServerOptions {
   readonly pingIntervalMs: number;
   /** Longest timeout of a forward to the backup. */
   readonly roundTimeoutMs: number;
+  /** Default: the greatest sizes. */
+  readonly memoryPlan?: MemoryPlan;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
@@ -58,6 +62,7 @@ export class PrimaryBackupServer implements ServiceBackend {
   readonly #options: PrimaryBackupServerOptions;
   readonly frontend: KeyValueFrontend;
   readonly readProbe: ReadProbe;
+  readonly #waitingResponses: WaitingResponses;
   readonly #closing = new AbortController();
 
   constructor(options: PrimaryBackupServerOptions) {
@@ -81,7 +86,15 @@ export class PrimaryBackupServer implements ServiceBackend {
       },
       fatal: this.fail,
     });
-    const { membership, router } = this.replica;
+    const { replica } = this;
+    const { memoryPlan = ampleMemory } = options;
+    this.#waitingResponses = new WaitingResponses(memoryPlan.bytesFor('waitingResponses'), options.clock, {
+      // A state transfer replaces the state.
+      get versions() {
+        return replica.state.versions;
+      },
+    });
+    const { membership, router } = replica;
     this.frontend = new KeyValueFrontend({
       log: router,
       // Other servers than the primary have no current state to read.
@@ -121,7 +134,8 @@ export class PrimaryBackupServer implements ServiceBackend {
 
   /** The backup receives results instead of commands, so this engine offers KVService alone. */
   view(): ReadView {
-    return new ReadView({ versions: undefined, hasShortHistory: true }, this.#options.clock);
+    const source = { versions: undefined, hasShortHistory: true };
+    return new ReadView(source, this.#options.clock, undefined, undefined, this.#waitingResponses);
   }
 
   readonly membersHash = 0;

@@ -3,8 +3,10 @@ import { serverIncarnation } from '../engines/primary-backup/ids.js';
 import type { BackupLink } from '../engines/primary-backup/messages.js';
 import { viewLink } from '../engines/primary-backup/view-service.js';
 import { realClock } from '../nodejs/clock.js';
+import { memoryLimitBytes, usableHeapBytes } from '../nodejs/memory.js';
 import { realRandom } from '../nodejs/random.js';
 import { PrimaryBackupServer } from '../replica/primary-backup-server.js';
+import { MemoryPlan } from '../runtime/memory-plan.js';
 import { peerAddressBeside } from './addresses.js';
 import { primaryBackupConfig, type PrimaryBackupConfig } from './config.js';
 import { eitherLink } from './deprecated/single-address.js';
@@ -43,6 +45,7 @@ export async function runPrimaryBackup(config: PrimaryBackupConfig): Promise<Run
     sessionParameters: config.sessionParameters,
     pingIntervalMs,
     roundTimeoutMs: config.roundTimeoutMs,
+    memoryPlan: new MemoryPlan(usableHeapBytes(), memoryLimitBytes()),
     clock: realClock,
     random: realRandom,
     logger,
