@@ -9,6 +9,7 @@ import {
 import type { MessagePart } from '../grpc-server/message-parts.js';
 import { waitingReplyBytes } from '../grpc-server/send-queue.js';
 import { Cancellation, type CancelSignal } from '../runtime/cancellation.js';
+import { ReadRepeatable } from '../runtime/table.js';
 import { clientCancelled, toCallError, type CallError } from './call-error.js';
 import { checkedDecoder, MalformedRequest } from './decoding.js';
 import type { Server } from './server.js';
@@ -55,6 +56,10 @@ const handlerError = (error: unknown, hooks: HandlerHooks): CallError => {
   return failure;
 };
 
+/** A waiting response keeps no more of its request than the transport counts for it, and not the chunk in which that arrived. */
+const keptCopyOf = (request: Buffer | undefined): Buffer | undefined =>
+  request !== undefined && request.length <= waitingReplyBytes ? Buffer.from(request) : undefined;
+
 /** Serves a unary method. Errors become a status with trailers. */
 export function serveUnary<Request, Reply>(
   server: Server,
@@ -72,7 +77,12 @@ export function serveUnary<Request, Reply>(
   );
 }
 
-/** As `serveUnary`, for a handler that decodes its request. A long response can be encoded while the client receives it. */
+/**
+ * As `serveUnary`, for a handler that decodes its request. A long response can be encoded while the client receives it.
+ *
+ * If `serialize` throws `ReadRepeatable`, the handler runs again. The client has seen nothing of the first response, so the later one is
+ * as valid. A response is serialized only when its client can take it, so a client that stalls causes no repetitions.
+ */
 export function mountUnary<Reply>(
   server: Server,
   path: string,
@@ -94,23 +104,30 @@ export function mountUnary<Reply>(
       // Thousands of calls can be cancelled at once, when a client disconnects.
       if (!signal.aborted) call.end(toCallStatus(failure));
     };
+    let request: Buffer | undefined = message;
     const respond = (reply: Reply): void => {
       const send = (): void => {
         try {
           call.reply(serialize(reply), hooks.leader && routingTrailers(hooks.leader(), hooks.members?.()));
+          request = undefined;
         } catch (error) {
-          fail(hooks.toEncodingError?.(error) ?? error);
+          if (error instanceof ReadRepeatable && request !== undefined) run(request);
+          else fail(hooks.toEncodingError?.(error) ?? error);
         }
       };
       // A long response that is encoded already would save no memory by waiting, and the transport would count too little for it.
       if (reply instanceof Uint8Array && reply.length > waitingReplyBytes) send();
       else call.whenTaken(send, expectedBytesOf?.(reply));
+      request = keptCopyOf(request);
     };
-    try {
-      handler(message, { signal, call }, respond, fail);
-    } catch (error) {
-      fail(error);
-    }
+    const run = (bytes: Buffer): void => {
+      try {
+        handler(bytes, { signal, call }, respond, fail);
+      } catch (error) {
+        fail(error);
+      }
+    };
+    run(message);
   };
   add(server, path, hooks, { request: 'single', handle });
 }

@@ -62,6 +62,9 @@ export class ReadExpired extends Error {
   }
 }
 
+/** The response to a read has lost its values before any of it was sent. The read can run again, and its client does not notice. */
+export class ReadRepeatable extends ReadExpired {}
+
 const pageLimitRows = 256;
 
 /** Reads a range in growing pages, and holds nothing in the table between them. @param decode as `visit` of `Table.scan` */

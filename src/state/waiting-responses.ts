@@ -3,11 +3,12 @@
  * Once they are replaced, or have moved to the state file, the response alone keeps them alive.
  *
  * The store does not announce what it lets go, so the responses are measured at intervals. A version counts once, however many responses
- * share it. Above the limit, the responses that have made no progress for longest lose their data. The largest one may exceed the limit.
+ * share it. Above the limit, responses lose their data: first the reads that can run again when their client is ready, then those that have
+ * made no progress for longest. The largest one may exceed the limit.
  */
 import type { CancelSignal } from '../runtime/cancellation.js';
 import type { Clock, Timer } from '../runtime/clock.js';
-import { ReadExpired } from '../runtime/table.js';
+import { ReadExpired, ReadRepeatable } from '../runtime/table.js';
 import { copiedValueLimitBytes } from './limits.js';
 import { memoryBytesOf } from './mvcc/chunk.js';
 import type { VersionedStore } from './mvcc/store.js';
@@ -25,6 +26,8 @@ export interface Contents {
   readonly versions: readonly Version[];
   /** Memory that it shares with nothing. Default: none. */
   readonly copiedBytes?: number;
+  /** The request changes nothing, and its transport runs it again after `ReadRepeatable`. */
+  readonly isRepeatable?: boolean;
 }
 
 interface Waiting {
@@ -35,6 +38,8 @@ interface Waiting {
   readonly store: VersionedStore | undefined;
   readonly revision: number;
   readonly drop: () => void;
+  /** False once a part of the response has been sent. */
+  isRepeatable: boolean;
 }
 
 /** The place of a response in the pool. It refers to no data after `release`. */
@@ -47,7 +52,10 @@ const noHold: Hold = { onProgress: () => undefined, release: () => undefined };
 
 /** The only reference to a value, so that emptying it frees the value. */
 class Slot<Value> {
-  constructor(private value: Value | undefined) {}
+  constructor(
+    private value: Value | undefined,
+    private isRepeatable = false,
+  ) {}
 
   readonly empty = (): void => {
     this.value = undefined;
@@ -57,24 +65,40 @@ class Slot<Value> {
     return this.value;
   }
 
-  /** @throws ReadExpired */
+  /** @throws ReadExpired, which only the first call can throw as `ReadRepeatable` */
   get(): Value {
-    if (this.value === undefined) throw new ReadExpired('the response has waited too long for its client');
+    const Expired = this.isRepeatable ? ReadRepeatable : ReadExpired;
+    this.isRepeatable = false;
+    if (this.value === undefined) throw new Expired('the response has waited too long for its client');
     return this.value;
   }
 }
 
-function* partsIn<Part>(slot: Slot<Iterator<Part>>, hold: Hold): Generator<Part> {
+function* partsIn<Part>(
+  slot: Slot<Iterator<Part>>,
+  hold: Hold,
+  isLast: (part: Part) => boolean,
+): Generator<Part> {
+  let lastPart: Part | undefined;
   try {
     for (let part = slot.get().next(); part.done !== true; part = slot.get().next()) {
+      if (isLast(part.value)) {
+        lastPart = part.value;
+        break;
+      }
       hold.onProgress();
       yield part.value;
     }
   } finally {
     hold.release();
     slot.peek()?.return?.();
+    slot.empty();
   }
+  // A slow client can take long for this part, and the response no longer needs its versions.
+  if (lastPart !== undefined) yield lastPart;
 }
+
+const isNeverLast = (): boolean => false;
 
 function hasInHeap(store: VersionedStore, version: Version): boolean {
   const { stored } = store.backend.reader;
@@ -101,7 +125,7 @@ export class WaitingResponses {
 
   /** Returns a function with the same result, which must be called once. It throws `ReadExpired` if the response was dropped. */
   later<Value>(encode: () => Value, contents: Contents, signal: CancelSignal | undefined): () => Value {
-    const slot = new Slot(encode);
+    const slot = new Slot(encode, contents.isRepeatable);
     const hold = this.add(contents, slot.empty, signal);
     return () => {
       hold.release();
@@ -109,11 +133,19 @@ export class WaitingResponses {
     };
   }
 
-  /** Returns the same parts. They throw `ReadExpired` if the response was dropped. */
-  sending<Part>(parts: Iterable<Part>, contents: Contents, signal: CancelSignal | undefined): Iterable<Part> {
-    const slot = new Slot(parts[Symbol.iterator]());
+  /**
+   * Returns the same parts. They throw `ReadExpired` if the response was dropped.
+   * @param isLast is called once for each part
+   */
+  sending<Part>(
+    parts: Iterable<Part>,
+    contents: Contents,
+    signal: CancelSignal | undefined,
+    isLast: (part: Part) => boolean = isNeverLast,
+  ): Iterable<Part> {
+    const slot = new Slot(parts[Symbol.iterator](), contents.isRepeatable);
     const hold = this.add(contents, slot.empty, signal);
-    return hold === noHold ? parts : partsIn(slot, hold);
+    return hold === noHold ? parts : partsIn(slot, hold, isLast);
   }
 
   /**
@@ -121,7 +153,7 @@ export class WaitingResponses {
    * @param onDropped must let go of the contents. It is also called if the signal aborts
    */
   add(
-    { versions, copiedBytes = 0 }: Contents,
+    { versions, copiedBytes = 0, isRepeatable = false }: Contents,
     onDropped: () => void,
     signal: CancelSignal | undefined,
   ): Hold {
@@ -148,6 +180,7 @@ export class WaitingResponses {
       store,
       revision: store?.revision ?? 0,
       drop,
+      isRepeatable,
     });
     this.#greatestBytes += versionBytes + ownBytes;
     // Copies can fill the heap within one turn, whereas versions cost memory only as fast as writes replace them.
@@ -160,6 +193,7 @@ export class WaitingResponses {
   #moveToEnd(hold: Hold): void {
     const response = this.#responses.get(hold);
     if (response === undefined) return;
+    response.isRepeatable = false;
     this.#responses.delete(hold);
     this.#responses.set(hold, response);
   }
@@ -187,7 +221,7 @@ export class WaitingResponses {
     const counted = new Set<Version>();
     let totalBytes = 0;
     let largestBytes = 0;
-    for (const response of [...this.#responses.values()].reverse()) {
+    for (const response of this.#byPrecedence()) {
       const released = this.#releasedVersionsOf(response)?.filter((version) => !counted.has(version));
       const bytes = response.ownBytes + (released === undefined ? response.versionBytes : sumOf(released));
       const fits = totalBytes + Math.min(bytes, largestBytes) <= this.limitBytes;
@@ -200,6 +234,15 @@ export class WaitingResponses {
       largestBytes = Math.max(bytes, largestBytes);
       for (const version of released ?? []) counted.add(version);
     }
+  }
+
+  /** Begins with the response that is dropped last. */
+  #byPrecedence(): Waiting[] {
+    const latestFirst = [...this.#responses.values()].reverse();
+    return [
+      ...latestFirst.filter(({ isRepeatable }) => !isRepeatable),
+      ...latestFirst.filter(({ isRepeatable }) => isRepeatable),
+    ];
   }
 
   /** Returns the versions that the store no longer has in the heap, or undefined if there are too many to look up. */

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { Cancellation } from '../../src/runtime/cancellation.js';
-import { ReadExpired } from '../../src/runtime/table.js';
+import { ReadExpired, ReadRepeatable } from '../../src/runtime/table.js';
 import { emptyStore, type VersionedStore } from '../../src/state/mvcc/store.js';
 import { hashBytes, type Version } from '../../src/state/mvcc/version.js';
 import { WaitingResponses } from '../../src/state/waiting-responses.js';
@@ -62,6 +62,32 @@ describe('WaitingResponses', () => {
     );
     expect(encoders[0]).to.throw(ReadExpired);
     expect(encoders[4]!()).to.equal('e');
+  });
+
+  it('drops reads that can be repeated before older responses that cannot', () => {
+    const contents = { versions: [], copiedBytes: valueBytes };
+    const write = pool.later(() => 'write', contents, undefined);
+    const reads = keys.map((key) => pool.later(() => key, { ...contents, isRepeatable: true }, undefined));
+    expect(write()).to.equal('write');
+    expect(reads[0]).to.throw(ReadRepeatable);
+  });
+
+  it('lets neither a write nor a read that has begun be repeated', () => {
+    const contents = { versions: [], copiedBytes: valueBytes };
+    const write = pool.later(() => 'write', contents, undefined);
+    const read = pool.sending([1, 2], { ...contents, isRepeatable: true }, undefined)[Symbol.iterator]();
+    read.next();
+    for (const key of keys) pool.later(() => key, contents, undefined);
+    for (const send of [write, () => read.next()])
+      expect(send).to.throw(ReadExpired).and.not.be.instanceOf(ReadRepeatable);
+  });
+
+  it('does not drop a response whose last part is being sent', () => {
+    const contents = { versions: [], copiedBytes: valueBytes };
+    const parts = pool.sending([1], contents, undefined, () => true)[Symbol.iterator]();
+    expect(parts.next().value).to.equal(1);
+    for (const key of keys) pool.later(() => key, contents, undefined);
+    expect(parts.next().done).to.equal(true);
   });
 
   it('forgets responses that are sent or cancelled', () => {

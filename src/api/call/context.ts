@@ -41,10 +41,23 @@ export type Reply = Uint8Array | MessageInParts | Encode;
 /** A response up to this length is sent in one piece, which is faster. */
 const shortResponseBytes = 16 * 1024;
 
+function* partsFrom(first: IteratorResult<Uint8Array>, rest: Iterator<Uint8Array>): Generator<Uint8Array> {
+  if (first.done === true) return;
+  yield first.value;
+  yield* { [Symbol.iterator]: () => rest };
+}
+
+/** Takes the first part at once, so that a response that has lost its values fails before it begins. */
+function begun({ length, parts }: MessageInParts): MessageInParts {
+  const iterator = parts[Symbol.iterator]();
+  return { length, parts: partsFrom(iterator.next(), iterator) };
+}
+
 export function encodeReply(reply: Reply): Uint8Array | MessageInParts {
   if (reply instanceof Uint8Array) return reply;
   if (typeof reply === 'function') return reply();
-  return reply.length > shortResponseBytes ? reply : Buffer.concat([...reply.parts], reply.length);
+  if (reply.length <= shortResponseBytes) return Buffer.concat([...reply.parts], reply.length);
+  return 'arrival' in reply ? reply : begun(reply);
 }
 
 /** About the length of a response, or 0 if a function encodes a short one. */

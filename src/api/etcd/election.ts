@@ -71,7 +71,8 @@ export class ElectionApi {
     if (leader === undefined) throw lockError('election: no leader');
     const view = this.backend.view();
     const encode = view.runningRead().later(this.#encoderOf(leader, revision));
-    const held = view.waitingResponses?.later(encode, { versions: [leader] }, call.signal) ?? encode;
+    const contents = { versions: [leader], isRepeatable: true };
+    const held = view.waitingResponses?.later(encode, contents, call.signal) ?? encode;
     return Object.assign(held, { valueBytes: valueBytesOf(leader) });
   }
 

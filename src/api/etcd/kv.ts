@@ -23,6 +23,7 @@ import {
 } from '../../state/mvcc/transaction.js';
 import { liveBytesOf, valueBytesOf, type Version } from '../../state/mvcc/version.js';
 import type { ReadView } from '../../state/read-view.js';
+import type { Contents } from '../../state/waiting-responses.js';
 import type { Encode, Reply } from '../call/context.js';
 import { changeTask, noRanges, unchanged, type ReadTask, type Task } from '../call/task.js';
 import { checkDuplicates } from './duplicate-keys.js';
@@ -89,14 +90,23 @@ const keyEncoder =
   () =>
     encodeKey(header, version);
 
+/** Returns a function that is given the parts of a response, and recognizes the last one. */
+function lastPartOf(length: number): (part: Uint8Array) => boolean {
+  let leftBytes = length;
+  return (part) => {
+    leftBytes -= part.length;
+    return leftBytes === 0;
+  };
+}
+
 /** Counts the versions that the parts of a response refer to, unless the memory of its request does. */
 function counted(
-  parts: Iterable<Uint8Array>,
-  versions: readonly Version[],
+  { length, parts }: EncodedReply,
+  contents: Contents,
   { memory, waitingResponses, signal }: ReadView,
-): Iterable<Uint8Array> {
-  if (memory !== undefined || waitingResponses === undefined) return parts;
-  return waitingResponses.sending(parts, { versions }, signal);
+): EncodedReply {
+  if (memory !== undefined || waitingResponses === undefined) return { length, parts };
+  return { length, parts: waitingResponses.sending(parts, contents, signal, lastPartOf(length)) };
 }
 
 /** The service `etcdserverpb.KV`. Each handler checks its request, and returns a task whose response is encoded. */
@@ -120,8 +130,8 @@ export class KeyValueApi {
       const version = request.rangeEnd.length === 0 && !reply.keysOnly ? reply.versions[0] : undefined;
       // Once the response has begun, no status could send the client to another replica.
       version?.verifyValue?.();
-      const { length, parts } = await encodeRange(reply, new TimeSlices(this.clock));
-      return { length, parts: counted(parts, reply.versions, view) };
+      const encoded = await encodeRange(reply, new TimeSlices(this.clock));
+      return counted(encoded, { versions: reply.versions, isRepeatable: true }, view);
     });
   }
 
@@ -143,7 +153,8 @@ export class KeyValueApi {
           return encodeKey(header, version);
         if (isPassedOn) return this.range(requestFor(oneKey(key))).respond(view, revision);
         const encode = view.runningRead().later(keyEncoder(header, version));
-        const held = view.waitingResponses?.later(encode, { versions: [version] }, view.signal) ?? encode;
+        const contents = { versions: [version], isRepeatable: true };
+        const held = view.waitingResponses?.later(encode, contents, view.signal) ?? encode;
         return Object.assign(held, { valueBytes: valueBytesOf(version) });
       },
     };
@@ -174,7 +185,8 @@ export class KeyValueApi {
     const view = this.#viewFor(signal);
     const isCounted = request.rangeEnd.length > 0 && view.sharedMemory() !== undefined;
     // Only a reply of this group has a running read. The copies from other groups have their own pool.
-    return isCounted || reply.read === undefined ? messages : counted(messages, reply.versions, view);
+    if (isCounted || reply.read === undefined) return messages;
+    return view.waitingResponses?.sending(messages, { versions: reply.versions }, signal) ?? messages;
   }
 
   #rangeTask<Response>(
@@ -291,10 +303,17 @@ export class KeyValueApi {
           outcome.revision,
           this.#longReplyOf(transaction, outcome),
           this.#viewFor(signal),
+          isReadOnly(transaction),
         );
       const reply = this.#replyOf(transaction, outcome);
       return valueBytesIn(reply) > copiedValueLimitBytes
-        ? this.#encodeLong(request, outcome.revision, Promise.resolve(reply), this.#viewFor(signal))
+        ? this.#encodeLong(
+            request,
+            outcome.revision,
+            Promise.resolve(reply),
+            this.#viewFor(signal),
+            isReadOnly(transaction),
+          )
         : encodeTransactionReply(request, header, reply);
     };
     if (!isReadOnly(transaction)) return changeTask({ kind: 'transaction', transaction }, respond, reveals);
@@ -309,8 +328,8 @@ export class KeyValueApi {
       isRange: false,
       respond: (view, revision) =>
         readsRanges(transaction) || comparedValueBytes(transaction, view) > copiedValueLimitBytes
-          ? this.#encodeLong(request, revision, view.evaluateInSlices(transaction), view).then((encoded) =>
-              sentWithin(view.keepForResponse(), encoded),
+          ? this.#encodeLong(request, revision, view.evaluateInSlices(transaction), view, true).then(
+              (encoded) => sentWithin(view.keepForResponse(), encoded),
             )
           : respond(view.evaluate(transaction), view.signal),
     };
@@ -328,11 +347,12 @@ export class KeyValueApi {
     revision: number,
     reply: Promise<TransactionReply>,
     view: ReadView,
+    isRepeatable: boolean,
   ): Promise<EncodedReply> {
     const header = this.#headers.encodedAt(revision);
-    return this.#encodeRunning(reply, view, (read) =>
-      encodeLongTransaction(request, header, read, new TimeSlices(this.clock)),
-    );
+    const encode = (read: TransactionReply): Promise<EncodedReply> =>
+      encodeLongTransaction(request, header, read, new TimeSlices(this.clock));
+    return this.#encodeRunning(reply, view, encode, isRepeatable);
   }
 
   /** Keeps the versions of a reply, whose read has begun in this turn, until they are sent. */
@@ -340,10 +360,11 @@ export class KeyValueApi {
     reply: Promise<TransactionReply>,
     view: ReadView,
     encode: (reply: TransactionReply) => Promise<EncodedReply>,
+    isRepeatable = false,
   ): Promise<EncodedReply> {
     const read = this.backend.view().runningRead();
-    const { length, parts } = await read.during(reply.then(encode));
-    return sentWithin(read, { length, parts: counted(parts, versionsIn(await reply), view) });
+    const encoded = await read.during(reply.then(encode));
+    return sentWithin(read, counted(encoded, { versions: versionsIn(await reply), isRepeatable }, view));
   }
 
   #viewFor(signal: CancelSignal | undefined): ReadView {

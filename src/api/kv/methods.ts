@@ -16,7 +16,6 @@ import { copiedValueLimitBytes } from '../../state/limits.js';
 import { clientId, type Request, type Result, type WriteOperation } from '../../state/operation.js';
 import type { ResultFrame } from '../../state/pipeline-frame.js';
 import { operationProblem } from '../../state/validate.js';
-import type { WaitingResponses } from '../../state/waiting-responses.js';
 import type { Call } from '../call/call.js';
 import type { Encode, Reply, Traits } from '../call/context.js';
 import { textTask, type TaskRunner } from '../call/task.js';
@@ -50,17 +49,12 @@ const valueEncoder =
   () =>
     encodeValue(result);
 
-/** A store of an earlier state version does not record which values it shares with a response. */
-function waitingResponsesOf({ replica }: TaskRunner): WaitingResponses | undefined {
-  const view = replica.view();
-  return view.isAvailable ? view.waitingResponses : undefined;
-}
-
 /** A long value is encoded when its client can take it. */
 function valueReply(tasks: TaskRunner, result: HeldResult, { signal }: Call): Reply {
   const encode = valueEncoder(result);
   if (heapBytesOf(result) <= copiedValueLimitBytes) return encode;
-  return waitingResponsesOf(tasks)?.later(encode, contentsOf([result]), signal) ?? encode;
+  const contents = { ...contentsOf([result]), isRepeatable: result.kind === 'get' };
+  return tasks.replica.view().waitingResponses?.later(encode, contents, signal) ?? encode;
 }
 
 function encodeFrame(sent: ResultFrame | (() => ResultFrame)): Uint8Array {
@@ -150,7 +144,7 @@ export function keyValueMethods(
         const stream = new PipelineServer({
           observer,
           send: (frame) => {
-            const pool = isLongFrame(frame) ? waitingResponsesOf(tasks) : undefined;
+            const pool = isLongFrame(frame) ? tasks.replica.view().waitingResponses : undefined;
             if (pool === undefined) send(frame);
             else sendHeld(holdFrame(frame, pool, call.signal));
           },
