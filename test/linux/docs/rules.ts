@@ -73,24 +73,20 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
     { command: '--at ', replace: { ...backups, "'10m ago'": '"$t"' }, prints: /^keys +2$/m },
   ],
   'docs/tutorial.md': tutorial,
-  'docs/moving-from-etcd.md': [
+  'docs/reference/migration.md': [
     {
       command: 'new.synod',
       // A replica of Synod stands in for etcd.
       before: `synod serve --id 1 --peers 1=127.0.0.1:2479 & old=$!; serving 2379 && etcdctl put app/a b`,
       ready: listening,
     },
+    { command: 'synod migrate', append: '<<< ""', prints: /^keys +1$/m },
+  ],
+  'docs/moving-from-etcd.md': [
     {
-      command: /migrate --(fence|abort|confirm)|migrate-back .*--snapshot/,
-      notRun: 'test/differential/fence.soak runs it beside etcd',
+      command: /admin\.token|--relay-listen|--connections|systemctl|migrate-back/,
+      notRun: 'move.test.ts runs it beside etcd',
     },
-    { command: 'migrate --follow', notRun: 'test/differential/trial.soak runs it beside etcd' },
-    {
-      command: 'migrate-back',
-      before: 'kill $(pid_at 2379); while [ -n "$(pid_at 2379)" ]; do sleep 0.1; done',
-      prints: /^keys +1$/m,
-    },
-    { command: /migrate .*3379$/, append: '<<< ""', prints: /^keys +1$/m },
     { command: 'save etcd.db', after: 'kill $(pid_at 2379); wait $old; true' },
     {
       command: 'etcd --data-dir restored',
@@ -183,5 +179,11 @@ export const continuations: Readonly<Record<string, readonly string[]>> = {
     'docs/clients.md',
     'docs/reference/clerk.md',
   ],
-  'docs/tutorial.md': ['docs/moving-from-etcd.md', 'docs/upgrade.md', 'docs/sizing.md', 'docs/members.md'],
+  'docs/tutorial.md': [
+    'docs/reference/migration.md',
+    'docs/moving-from-etcd.md',
+    'docs/upgrade.md',
+    'docs/sizing.md',
+    'docs/members.md',
+  ],
 };

@@ -50,7 +50,7 @@ clean_up() {
 # Clusters on the machines db1.example.com to db3.example.com
 
 # Runs a command on a machine.
-on() { MACHINE=$1 nsenter --net --target "$(< "$SANDBOX/machine-$1")" bash -o pipefail -c "${*:2}"; }
+on() { MACHINE=$1 NAME=db$1 nsenter --net --target "$(< "$SANDBOX/machine-$1")" bash -o pipefail -c "${*:2}"; }
 
 # Gives each machine an address.
 machines() {

@@ -1,0 +1,62 @@
+import { readFileSync } from 'node:fs';
+import { resolve } from 'node:path';
+import { isExhaustive } from '../../support/run-settings.js';
+import { commandsOf } from './pages.js';
+import { runSteps, stepsOf, type Rule } from './rule.js';
+import { quoted } from './sandbox.js';
+
+const guide = 'docs/moving-from-etcd.md';
+const sections = ['Start Synod', 'Rehearse', '2. Try it', 'While etcd runs', 'Stop etcd'];
+const all = [1, 2, 3];
+
+function connectionsFile(): string {
+  const [, text] = /```yaml\n([^`]*)/.exec(readFileSync(guide, 'utf8')) ?? [];
+  if (text === undefined) throw new Error(`${guide} has no connections file`);
+  return text;
+}
+
+/**
+ * No rule replaces a part of a command. They add what the text asks of the reader, and two clients: one at the relays, and one that was
+ * overlooked at etcd's own port.
+ */
+const rulesFor = (etcd: string, fenceFlags: string): Rule[] => [
+  { command: 'umask', before: `export etcd=${quoted(etcd)} && . test/linux/docs/move.sh && existing_etcd` },
+  { command: 'synod etcd', on: all, ready: /^replica \d+ pid /m },
+  {
+    command: '--dry-run',
+    before: `printf %s ${quoted(connectionsFile())} > move.yaml`,
+    append: fenceFlags,
+    prints: /^users +2$/m,
+  },
+  { command: '--follow', append: '; echo $? > trial.exit', ready: /importing/ },
+  {
+    command: 'synod status',
+    before: `eventually "synod status --connections move.yaml | grep 'proven equal'"`,
+    prints: /proven equal/,
+  },
+  {
+    command: '--fence',
+    before:
+      'touch acknowledged-{2379,3479}; keep_writing 3479 & relayed=$!; keep_writing 2379 & writes_continue 3479 && writes_continue 2379',
+    append: `${fenceFlags} <<< ""; echo $? > fence.exit`,
+    ready: /Synod is open/,
+    after: "writes_continue 3479 && eventually 'grep corrupt writer-2379.log'",
+  },
+  { command: 'systemctl', on: all },
+  {
+    command: '--confirm',
+    after: `eventually '[ -s fence.exit -a -s trial.exit ]' && grep -x 0 fence.exit && grep -x 0 trial.exit &&
+      writes_continue 3479 && touch stop && wait $relayed && has_everything 3379`,
+  },
+];
+
+describe('the recommended way of the guide', () => {
+  const commands = commandsOf(guide).filter(({ section }) => sections.includes(section));
+
+  it("moves three members of Debian's etcd with TLS and users, given the flag that it names for that version", () =>
+    runSteps(stepsOf(commands, rulesFor('/usr/bin/etcd', ''))));
+
+  if (isExhaustive)
+    it('moves the latest etcd without a further flag', () =>
+      runSteps(stepsOf(commands, rulesFor(resolve('build/go/etcd'), ''))));
+});
