@@ -15,6 +15,12 @@ start_etcd() {
     --peer-cert-file peer.crt --peer-key-file peer.key --peer-trusted-ca-file ca.crt --peer-client-cert-auth &>> $NAME.log &
 }
 
+# Replaces the directory of a machine's etcd by the snapshot of the way back.
+restore_etcd() {
+  rm -r $NAME.etcd && "$restorer" snapshot restore back.db --name $NAME --data-dir $NAME.etcd --initial-cluster $etcd_members \
+    --initial-advertise-peer-urls https://$NAME.example.com:2380
+}
+
 # The sandbox has no systemd.
 systemctl() {
   [ "$*" = 'disable --now etcd' ] || return
@@ -22,7 +28,7 @@ systemctl() {
   kill -9 $pid && eventually '[ -z "$(pid_at 2379)" ]'
 }
 
-# etcd looks up the names in a peer's certificate, and compares them with the address that it connects from.
+# Creates the certificates and the cluster. etcd requires the certificate of a peer to name the address that it connects from.
 existing_etcd() {
   machines && synod certs . --hosts db1.example.com,db2.example.com,db3.example.com,10.0.0.1,10.0.0.2,10.0.0.3 || return
   for n in 1 2 3; do on $n start_etcd; done
@@ -34,10 +40,9 @@ existing_etcd() {
     client root 2379 put private key
 }
 
-# Puts new keys through a port until the file `stop` exists, and lists those that were acknowledged.
+# Puts new keys through a port, and lists those that were acknowledged.
 keep_writing() {
   for ((n = 0; n < 10000; n++)); do
-    [ ! -e stop ] || return 0
     if client app $1 put app/$1-$n value; then echo app/$1-$n >> acknowledged-$1; fi
     sleep 0.2
   done &> writer-$1.log

@@ -6,7 +6,8 @@ import { runSteps, stepsOf, type Rule } from './rule.js';
 import { quoted } from './sandbox.js';
 
 const guide = 'docs/moving-from-etcd.md';
-const sections = ['Start Synod', 'Rehearse', '2. Try it', 'While etcd runs', 'Stop etcd'];
+/** commands.test.ts runs this section. */
+const otherWay = 'With etcd stopped';
 const all = [1, 2, 3];
 
 function connectionsFile(): string {
@@ -19,12 +20,15 @@ function connectionsFile(): string {
  * No rule replaces a part of a command. They add what the text asks of the reader, and two clients: one at the relays, and one that was
  * overlooked at etcd's own port.
  */
-const rulesFor = (etcd: string, fenceFlags: string): Rule[] => [
-  { command: 'umask', before: `export etcd=${quoted(etcd)} && . test/linux/docs/move.sh && existing_etcd` },
+const rulesFor = (etcd: string, restorer: string, fenceFlags: string): Rule[] => [
+  {
+    command: 'umask',
+    before: `export etcd=${quoted(etcd)} restorer=${quoted(restorer)} && . test/linux/docs/move.sh && existing_etcd`,
+  },
   { command: 'synod etcd', on: all, ready: /^replica \d+ pid /m },
   {
-    command: '--dry-run',
-    before: `printf %s ${quoted(connectionsFile())} > move.yaml`,
+    command: '--fence --dry-run',
+    before: `printf %s ${quoted(connectionsFile())} > move.yaml && eventually client root 3479 endpoint health`,
     append: fenceFlags,
     prints: /^users +2$/m,
   },
@@ -37,7 +41,7 @@ const rulesFor = (etcd: string, fenceFlags: string): Rule[] => [
   {
     command: '--fence',
     before:
-      'touch acknowledged-{2379,3479}; keep_writing 3479 & relayed=$!; keep_writing 2379 & writes_continue 3479 && writes_continue 2379',
+      'touch acknowledged-{2379,3479}; keep_writing 3479 & keep_writing 2379 & writes_continue 3479 && writes_continue 2379',
     append: `${fenceFlags} <<< ""; echo $? > fence.exit`,
     ready: /Synod is open/,
     after: "writes_continue 3479 && eventually 'grep corrupt writer-2379.log'",
@@ -46,17 +50,25 @@ const rulesFor = (etcd: string, fenceFlags: string): Rule[] => [
   {
     command: '--confirm',
     after: `eventually '[ -s fence.exit -a -s trial.exit ]' && grep -x 0 fence.exit && grep -x 0 trial.exit &&
-      writes_continue 3479 && touch stop && wait $relayed && has_everything 3379`,
+      writes_continue 3479 && has_everything 3379`,
+  },
+  { command: '--abort', exitCode: 3, prints: /Synod is open/ },
+  {
+    command: '--snapshot',
+    append: '; echo $? > back.exit',
+    ready: /Synod is frozen/,
+    after: `for n in 1 2 3; do on $n 'restore_etcd && start_etcd'; done;
+      eventually '[ -s back.exit ]' && grep -x 0 back.exit && writes_continue 3479 && has_everything 2379`,
   },
 ];
 
 describe('the recommended way of the guide', () => {
-  const commands = commandsOf(guide).filter(({ section }) => sections.includes(section));
+  const commands = commandsOf(guide).filter(({ section }) => section !== otherWay);
 
-  it("moves three members of Debian's etcd with TLS and users, given the flag that it names for that version", () =>
-    runSteps(stepsOf(commands, rulesFor('/usr/bin/etcd', ''))));
+  it("moves three members of Debian's etcd with TLS and users, and back, with the flag for that version", () =>
+    runSteps(stepsOf(commands, rulesFor('/usr/bin/etcd', '/usr/bin/etcdctl', ''))));
 
   if (isExhaustive)
     it('moves the latest etcd without a further flag', () =>
-      runSteps(stepsOf(commands, rulesFor(resolve('build/go/etcd'), ''))));
+      runSteps(stepsOf(commands, rulesFor(resolve('build/go/etcd'), resolve('build/go/etcdutl'), ''))));
 });
