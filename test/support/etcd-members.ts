@@ -57,7 +57,8 @@ export async function etcdMembers(
   ];
   const page = async (index: number, path: string) =>
     (await fetch(`http://${addresses[index]}${path}`)).text();
-  const startOne = (index: number) => {
+  /** Does not wait for the member's health, which an alarm denies. */
+  const launch = (index: number) => {
     const tlsUrl = hasTls ? `,https://${tlsAddresses[index]}` : '';
     const urls = ['listen', 'advertise'].map(
       (use) => `--${use}-client-urls=http://${addresses[index]}${tlsUrl}`,
@@ -71,8 +72,10 @@ export async function etcdMembers(
       ...flagsOf(index),
     ]);
     daemons[index] = daemon;
-    return daemon.until(`${product} serves`, async () => (await page(index, '/health')).includes('"true"'));
+    return daemon;
   };
+  const startOne = (index: number) =>
+    launch(index).until(`${product} serves`, async () => (await page(index, '/health')).includes('"true"'));
   return {
     addresses,
     tlsAddresses,
@@ -80,6 +83,7 @@ export async function etcdMembers(
     daemons,
     directoryOf,
     page,
+    launch,
     address: addresses[0]!,
     start: (started = indexes) => Promise.all(started.map(startOne)),
     stop: (signal?: NodeJS.Signals) => Promise.all(daemons.map((daemon) => daemon.stop(signal))),
