@@ -7,7 +7,7 @@
  * - What a dry run accepts, the real run completes if nothing intervenes.
  * - After an abort has exited with 0, the store that was to be left accepts writes.
  * - A rerun on a Synod that was given up does not fence etcd again.
- * - No command hangs or crashes.
+ * - No command hangs or crashes, and an operator who removes the causes of a refusal gets on.
  *
  * The rules exclude what no command can know:
  *
@@ -37,12 +37,11 @@ function reportOf({ log, commands }: Operator): string[] {
       .split('\n')
       .filter((line) => !/^(point |\w+: revision \d+, lag|$)/.test(line));
     const heading = `--- command ${index + 1}, exit ${process.exit ?? 'pending'}: synod ${words.join(' ')}`;
-    return [heading, ...lines.slice(-8)].join('\n');
+    return [heading, ...lines.slice(-5)].join('\n');
   });
   return [...log, ...outputs];
 }
 
-/** Returns the stage that the move has reached, and the actions. */
 async function runSequence(version: EtcdVersion, seed: number, directory: string): Promise<Operator> {
   // Each version gets other sequences from the same seed.
   const random = seededRandom(seededRandom(seed + 2 ** 20 * Number(version.name.slice(2))).below(2 ** 31));

@@ -310,9 +310,15 @@ export class Operator {
     return this.stage === 'holding' || this.stage === 'confirmed';
   }
 
+  /** Whether a member in the addresses belongs to a majority. */
+  #reaches(slip: Slip): boolean {
+    return (
+      this.site.hasMajority && (slip !== 'one member of etcd' || this.site.respondingMembers.includes(0))
+    );
+  }
+
   #seesEtcd(slip: Slip): boolean {
-    const isNamed = slip !== 'one member of etcd' || this.site.respondingMembers.includes(0);
-    return harmlessSlips.includes(slip) && isNamed && this.site.hasMajority;
+    return harmlessSlips.includes(slip) && this.#reaches(slip);
   }
 
   async #fenceAgain(slip: Slip): Promise<boolean> {
@@ -399,8 +405,8 @@ export class Operator {
       'another cluster among the members of Synod': [...synod.addresses, other],
     };
     // A command that cannot reach a cluster lasts for its timeout. One that should succeed must do so on a busy machine too.
-    const shouldSucceed = this.#seesEtcd(slip) || (side === '--to' && harmlessSlips.includes(slip));
-    const timeout = site.slowMembers.size > 0 ? '2s' : shouldSucceed ? '5s' : '1s';
+    const isUnreachable = slip === 'an unused address as etcd' || (side === '--from' && !this.#reaches(slip));
+    const timeout = isUnreachable ? '1s' : site.slowMembers.size > 0 ? '2s' : '5s';
     return [
       `${side}=${(wrongEtcd[slip] ?? etcd.addresses).map((address) => `http://${address}`).join()}`,
       `--endpoints=${(wrongSynod[slip] ?? synod.addresses).join()}`,

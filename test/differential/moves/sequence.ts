@@ -1,5 +1,6 @@
 // Draws the actions of one sequence: the steps of the guide, and a few mishaps between and within them.
 
+import { expect } from 'chai';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Random } from '../../../src/runtime/random.js';
 import { ttlSeconds } from './clients.js';
@@ -15,7 +16,7 @@ interface Action {
 }
 
 const actionLimit = 16;
-/** A step that the operator has tried this often ends the sequence. */
+/** After this many attempts at one stage, the operator has removed every cause of a failure. */
 const attemptLimit = 4;
 const movePoints = ['after fence', 'before raise', 'after raise', 'before finish', 'after finish'];
 const returnPoints = ['before handOver', 'after handOver', 'before clear'];
@@ -39,7 +40,8 @@ export const drawLayout = (random: Random): Layout => ({
 export class Sequence {
   /** The mishaps that are still to come in each stage. */
   readonly #mishaps: Record<Stage, number>;
-  readonly #attempts: Record<Stage, number> = { closed: 0, holding: 0, confirmed: 0, frozen: 0, returned: 0 };
+  /** The steps of the guide that the operator has tried in this stage. */
+  #attempts = 0;
   #goesBack: boolean;
   /** An operator who knows only one member of etcd names and stops only that one, until a command refuses. */
   #habit: Slip;
@@ -64,7 +66,9 @@ export class Sequence {
     for (let count = 0; count < actionLimit; count += 1) {
       const actions = this.#nextActions();
       if (actions.length === 0) break;
+      const { stage } = this.operator;
       await this.#take(actions);
+      if (this.operator.stage !== stage) this.#attempts = 0;
     }
     this.operator.log.push('leave');
     await this.operator.leave();
@@ -78,16 +82,17 @@ export class Sequence {
       this.#mishaps[stage] -= 1;
       return stage === 'returned' ? this.#commands() : [...this.#commands(), ...this.#events()];
     }
-    this.#attempts[stage] += 1;
-    return this.#attempts[stage] > attemptLimit ? [] : this.#stepsOfGuide();
+    this.#attempts += 1;
+    expect(this.#attempts, 'the attempts at one step of the guide').to.be.at.most(attemptLimit);
+    return this.#stepsOfGuide();
   }
 
-  async #take(actions: readonly Action[], prefix = ''): Promise<void> {
+  async #take(actions: readonly Action[]): Promise<void> {
     const action = oneOf(
       this.random,
       actions.flatMap((one) => Array.from({ length: one.weight }, () => one)),
     );
-    this.operator.log.push(`${prefix}${action.name}`);
+    this.operator.log.push(action.name);
     await action.run();
   }
 
@@ -110,14 +115,14 @@ export class Sequence {
       if (this.#habit === 'none') await site.stopAll();
       else await site.stop([0]);
       // The first attempt is without the flag, so that its exit code is judged.
-      await operator.confirm(this.#habit, this.#attempts.holding > 1 && operator.hasReadOf('--accept-loss'));
+      await operator.confirm(this.#habit, this.#attempts > 1 && operator.hasReadOf('--accept-loss'));
     };
     const finishReturn = async (): Promise<void> => {
       if (operator.restoredMs === undefined) return operator.restore().then(() => operator.startEtcd());
       await operator.startEtcd();
       await operator.finishReturn();
     };
-    const isFirst = this.#attempts[operator.stage] === 1;
+    const isFirst = this.#attempts === 1;
     const steps: Record<Stage, Action[]> = {
       closed: [
         step('move', 2, () => operator.fence(this.#habit)),
@@ -147,11 +152,12 @@ export class Sequence {
     operator.isPuzzled = false;
     this.#habit = 'none';
     if (operator.stage === 'confirmed') await site.stopAll();
-    if (operator.stage === 'frozen' && this.#attempts.frozen > 2) await operator.restore();
+    if (operator.stage === 'frozen' && this.#attempts > 2) await operator.restore();
     if (operator.stage !== 'closed') return;
     if (site.hasSmallQuota) await site.raiseQuota();
     else await site.start();
     if (operator.needsNewSynod) await operator.replaceSynod();
+    else if (this.#attempts > 2) await operator.abort('none');
   }
 
   /** Commands out of order, or with a wrong address. */
