@@ -24,7 +24,8 @@ export type Theme = ReturnType<typeof activate>;
 
 /** Follows the system until the returned function switches the theme. */
 export function useTheme(): readonly [Theme, toggle: () => void] {
-  const [isDark, setDark] = useState(prefersDark.matches);
+  // Chromium can drop the event of a change that a read has already seen, so only the first render reads.
+  const [isDark, setDark] = useState(() => prefersDark.matches);
   useEffect(() => prefersDark.addEventListener('change', ({ matches }) => setDark(matches)), []);
   return [useMemo(() => activate(isDark), [isDark]), () => setDark(!isDark)];
 }
