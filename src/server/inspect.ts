@@ -43,7 +43,7 @@ const votersToWire = ({ ids, leaving, joining, isSettled, ...voters }: VotersSta
 
 export const statusToWire = (
   status: ReplicaStatus,
-): Omit<GetStatusResponse, 'activity' | 'peerServicesOpen' | 'restorable' | 'trial'> => {
+): Omit<GetStatusResponse, 'activity' | 'peerServicesOpen' | 'restorable' | 'trial' | 'move'> => {
   const refused = (cause: Parameters<typeof status.refusals.get>[0]) => status.refusals.get(cause) ?? 0;
   const { log } = status;
   return {

@@ -21,7 +21,8 @@ export interface Finding {
     | 'link-cut'
     | 'peer-services-open'
     | 'trial'
-    | 'trial-trouble';
+    | 'trial-trouble'
+    | 'holding';
   readonly detail: string;
 }
 
@@ -36,7 +37,7 @@ export function nameReplicas(members: readonly MemberState[]): string {
 const subject = (members: readonly MemberState[], singular: string, plural: string): string =>
   `R${nameReplicas(members).slice(1)} ${members.length === 1 ? singular : plural}`;
 
-function formatSilence(silentMs: number): string {
+export function formatSilence(silentMs: number): string {
   const seconds = Math.round(silentMs / 1000);
   if (seconds < 120) return `${seconds} s`;
   return seconds < 7200 ? `${Math.round(seconds / 60)} min` : `${Math.round(seconds / 3600)} h`;
@@ -120,9 +121,12 @@ export const slowReads: Check = (members) => {
   return report && { state: 'trouble', detail: `Replica ${report.id}: ${report.trouble}. ${advice}` };
 };
 
-/** A replica in a trial is meant to be closed to clients. */
-export const isUntroubled = ({ trouble, trial }: ReachableStatus): boolean =>
-  trouble === '' || (trial !== null && trouble.startsWith('closed to clients'));
+export const isClosedToClients = ({ trouble }: ReachableStatus): boolean =>
+  trouble.startsWith('closed to clients');
+
+/** During a move, a replica is meant to be closed to clients, and the finding of the move says why. */
+export const isUntroubled = (report: ReachableStatus): boolean =>
+  report.trouble === '' || (isClosedToClients(report) && (report.trial !== null || report.move !== null));
 
 export const trouble: Check = (members) => {
   const report = members
@@ -146,7 +150,7 @@ const linkCut: Check = (members) => {
 const catchingUp: Check = (members) => {
   const found = members.filter(({ report }) => report !== undefined && isCatchingUp(report));
   if (found.length === 0) return undefined;
-  return { state: 'catching-up', detail: `${subject(found, 'is', 'are')} catching up. No action is needed.` };
+  return { state: 'catching-up', detail: `${subject(found, 'is', 'are')} catching up.` };
 };
 
 const peerServicesOpen: Check = (members) => {
@@ -157,29 +161,6 @@ const peerServicesOpen: Check = (members) => {
     'Give clients another address with `--listen`, and protect the peer address with peer TLS or a firewall.';
   return { state: 'peer-services-open', detail: `${fact} ${advice}` };
 };
-
-/** The command reports every few seconds. The rest allows for clocks that differ. */
-const trialSilenceLimitMs = 60_000;
-
-function trialFinding(all: readonly MemberState[]): Finding | undefined {
-  const trials = all.flatMap(({ report }) => report?.trial ?? []);
-  const [trial] = trials.sort((one, other) => one.contactMsAgo - other.contactMsAgo);
-  if (trial === undefined) return undefined;
-  const { lagRevisions, provenRevision, mismatches, contactMsAgo, takenOver, failedComparisons } = trial;
-  const proof = provenRevision === null ? 'not compared yet' : `proven equal at revision ${provenRevision}`;
-  const figures = `Trial of etcd's data, closed to clients: lag ${lagRevisions}, ${proof}, mismatches ${mismatches}.`;
-  const troubled = (advice: string): Finding => ({ state: 'trial-trouble', detail: `${figures} ${advice}` });
-  if (takenOver)
-    return troubled('A migration has taken the copy over. If it has ended, run it again, or with --abort.');
-  if (contactMsAgo > trialSilenceLimitMs)
-    return troubled(
-      `The copy has not followed etcd for ${formatSilence(contactMsAgo)}. Check the output of the command.`,
-    );
-  if (mismatches > 0)
-    return troubled('Unless etcd was restored, do not move; the output of the command names the key.');
-  if (failedComparisons > 0) return troubled('A comparison has failed. Check the output of the command.');
-  return { state: 'trial', detail: figures };
-}
 
 /** The worst finding. Those of voters come before those of learners. */
 export function worstFinding(all: readonly MemberState[]): Finding | undefined {
@@ -201,5 +182,5 @@ export function worstFinding(all: readonly MemberState[]): Finding | undefined {
       if (finding !== undefined) return finding;
     }
   }
-  return peerServicesOpen(all, all) ?? trialFinding(all);
+  return peerServicesOpen(all, all);
 }

@@ -12,6 +12,18 @@ import {
   type Voters,
 } from '../../gen/synod/inspect/v1/inspect.js';
 
+/** The phases of a move that this release reports. */
+export type MovePhase =
+  | 'none'
+  | 'waiting'
+  | 'trial'
+  | 'importing'
+  | 'fencing'
+  | 'aborted'
+  | 'holding'
+  | 'frozen'
+  | 'handed-over';
+
 /** Protobuf sends an absent string as an empty one. */
 export const nullIfEmpty = (text: string): string | null => (text === '' ? null : text);
 
@@ -45,7 +57,7 @@ const viewReport = (view: View) => ({
 const votersReport = ({ replicaIds, ...voters }: Voters) => ({ ...voters, ids: replicaIds });
 
 export function reachableStatus(endpoint: string, message: GetStatusResponse) {
-  const { slots, sessions, queue, storage, leader, view, voters, trial } = message;
+  const { slots, sessions, queue, storage, leader, view, voters, trial, move } = message;
   return {
     endpoint,
     reachable: true as const,
@@ -85,6 +97,7 @@ export function reachableStatus(endpoint: string, message: GetStatusResponse) {
     digest: message.digest,
     peerServicesOpen: message.peerServicesOpen,
     trial: trial ? { ...trial, provenRevision: trial.provenRevision ?? null } : null,
+    move: move ? { phase: move.phase, loss: move.loss ?? null } : null,
   };
 }
 

@@ -1,5 +1,6 @@
 import {
   diskHangs,
+  isClosedToClients,
   isInMemory,
   isRunning,
   isUntroubled,
@@ -19,6 +20,7 @@ import {
   newestOf,
   type MemberState,
 } from './members.js';
+import { moveFinding } from './move.js';
 import { majorityOf, mayFail } from './quorum.js';
 import type { EndpointStatus, ReachableStatus } from './report.js';
 
@@ -50,6 +52,9 @@ export interface Summary {
   readonly mayFail: number;
 }
 
+type Condition = Pick<Summary, 'state' | 'detail'>;
+
+const harmlessStates: readonly Summary['state'][] = ['healthy', 'changing', 'catching-up', 'trial'];
 const notServing = 'The cluster is unavailable.';
 export const nothingToDo = 'No action is needed.';
 
@@ -175,13 +180,19 @@ function summarizeService(members: readonly MemberState[], newest: ReachableStat
   const nextVoters = members.filter(({ isNextVoter }) => isNextVoter);
   // A change needs a majority of the former voters, and one of the new voters (R18).
   const tolerated = Math.min(toleratedFailures(voters), toleratedFailures(nextVoters));
-  const { state, detail } = worstFinding(members) ?? withoutFinding(members, newest);
+  const reports = members.flatMap(({ report }) => report ?? []);
+  const { state, detail } = withMove(
+    worstFinding(members) ?? withoutFinding(members, newest),
+    moveFinding(reports),
+  );
+  const isClosed = reports.some((report) => report.serving && isClosedToClients(report));
+  const activity = isClosed ? 'running, closed to clients' : 'serving';
   const isUnknown = voters.some((voter) => voter.report === undefined && isRunning(voter, members));
   const replicas = voters.length === 1 ? 'replica' : 'replicas';
   return {
     state,
-    severity: ['healthy', 'changing', 'catching-up', 'trial'].includes(state) ? 'ok' : 'warning',
-    headline: `${isUnknown ? 'At least ' : ''}${serving} of ${voters.length} ${replicas} ${serving === 1 ? 'is' : 'are'} serving.`,
+    severity: harmlessStates.includes(state) ? 'ok' : 'warning',
+    headline: `${isUnknown ? 'At least ' : ''}${serving} of ${voters.length} ${replicas} ${serving === 1 ? 'is' : 'are'} ${activity}.`,
     tolerance: isUnknown ? '' : toleranceText(tolerated, voters.length < 3),
     detail,
     serving,
@@ -190,10 +201,7 @@ function summarizeService(members: readonly MemberState[], newest: ReachableStat
   };
 }
 
-function withoutFinding(
-  members: readonly MemberState[],
-  { voters }: ReachableStatus,
-): Pick<Summary, 'state' | 'detail'> {
+function withoutFinding(members: readonly MemberState[], { voters }: ReachableStatus): Condition {
   if (voters?.settled === false) {
     return {
       state: 'changing',
@@ -201,8 +209,17 @@ function withoutFinding(
     };
   }
   const learners = members.filter(({ isVoter }) => !isVoter);
-  const note = learners.length === 0 ? '' : ` Not voting: ${nameReplicas(learners)}.`;
-  return { state: 'healthy', detail: `${nothingToDo}${note}` };
+  return { state: 'healthy', detail: learners.length === 0 ? '' : `Not voting: ${nameReplicas(learners)}.` };
+}
+
+/** A move always has a next step, which no other finding hides. */
+function withMove({ state, detail }: Condition, move: Finding | undefined): Condition {
+  if (move !== undefined) {
+    const isHarmless = harmlessStates.includes(state);
+    return { state: isHarmless ? move.state : state, detail: `${move.detail} ${detail}`.trim() };
+  }
+  if (state === 'healthy') return { state, detail: `${nothingToDo} ${detail}`.trim() };
+  return { state, detail: state === 'catching-up' ? `${detail} ${nothingToDo}` : detail };
 }
 
 /** Summarizes the engine primary-backup by the newest view. */

@@ -71,6 +71,7 @@ export const replicaReport = (id: number, changes: Partial<ReachableStatus> = {}
   digest: 'ab',
   restorable: null,
   trial: null,
+  move: { phase: 'none', loss: null },
   peerServicesOpen: false,
   ...changes,
 });

@@ -93,9 +93,9 @@ const cases: [name: string, answers: ReachableStatus[], start: string][] = [
     'warning: 3 of 3 replicas are serving. The cluster can tolerate one failure. Replica 1: this group waits',
   ],
   [
-    'a frozen cluster',
-    cluster({ all: { trouble: 'closed to clients: `synod migrate-back` has frozen it' } }),
-    'warning: 3 of 3 replicas are serving. The cluster can tolerate one failure. Replica 1: closed to clients',
+    'a frozen cluster of an older release',
+    cluster({ all: { trouble: 'closed to clients: `synod migrate-back` has frozen it', move: null } }),
+    'warning: 3 of 3 replicas are running, closed to clients. The cluster can tolerate one failure. Replica 1: closed to clients',
   ],
   [
     'a replica that is too far behind for reads',
@@ -189,9 +189,9 @@ const cases: [name: string, answers: ReachableStatus[], start: string][] = [
     'ok: 2 of 3 replicas are serving. The cluster can tolerate one failure. Replica 2 is catching up.',
   ],
   [
-    'a trial',
-    cluster({ all: { trial } }),
-    "ok: 3 of 3 replicas are serving. The cluster can tolerate one failure. Trial of etcd's data",
+    'a trial of an older release',
+    cluster({ all: { trial, trouble: 'closed to clients until `synod migrate` completes', move: null } }),
+    "ok: 3 of 3 replicas are running, closed to clients. The cluster can tolerate one failure. Trial of etcd's data",
   ],
   [
     'a trial that cannot compare',
@@ -228,6 +228,51 @@ describe('the summary of a cluster', () => {
       expect(text.slice(0, start.length)).to.equal(start);
     });
   }
+
+  describe('during a move', () => {
+    const closed = { trouble: 'closed to clients until `synod migrate` completes' };
+    const inPhase = (phase: string, loss: string | null = null) => ({ move: { phase, loss } });
+    const ofTrial = (change: object) => ({ ...closed, ...inPhase('trial'), trial: { ...trial, ...change } });
+    const loss = 'etcd has accepted the revisions 8 to 12';
+    const steps: [name: string, all: Partial<ReachableStatus>, severity: string, step: RegExp][] = [
+      ['waiting relays', { ...closed, ...inPhase('waiting') }, 'warning', /`synod migrate --follow`/],
+      ['an import', { ...closed, ...inPhase('importing') }, 'warning', /Start the changeover/],
+      ['a new trial', ofTrial({ provenRevision: null }), 'ok', /Wait for the first comparison/],
+      ['a healthy trial', ofTrial({}), 'ok', /`synod migrate --fence`/],
+      ['a stalled trial', ofTrial({ contactMsAgo: 90_000 }), 'warning', /90 s.*start it again/],
+      ['a mismatch', ofTrial({ mismatches: 1, contactMsAgo: 90_000 }), 'warning', /do not move/],
+      ['a fence', { ...ofTrial({ takenOver: true }), ...inPhase('fencing') }, 'warning', /Do not disarm/],
+      ['an abort', { ...ofTrial({}), ...inPhase('aborted') }, 'warning', /aborted.*`synod migrate --abort`/],
+      ['the hold', inPhase('holding'), 'warning', /`synod migrate --confirm`/],
+      [
+        'a loss',
+        inPhase('holding', loss),
+        'warning',
+        /8 to 12.*copy what is missing.*--confirm --accept-loss`/,
+      ],
+      ['a freeze', { ...closed, ...inPhase('frozen') }, 'warning', /Restore.*`synod migrate-back --abort`/],
+      ['the handover', { ...closed, ...inPhase('handed-over') }, 'warning', /Direct the clients to etcd/],
+    ];
+    for (const [name, all, severity, step] of steps)
+      it(`names the step after ${name}, also beside another finding`, () => {
+        const summary = summarize(cluster({ all }));
+        expect(summary.detail).to.match(step);
+        expect([summary.severity, summary.mayFail]).to.deep.equal([severity, 1]);
+        expect(summary.headline.includes('serving')).to.equal(all.trouble === undefined);
+        const degraded = summarize(cluster({ all, down: [3] }));
+        expect(degraded.detail).to.match(step).and.include('`synod member replace 3`');
+        const peers = [1, 2, 3].map((id) => peerReport(id, { applied: 100_000 }));
+        const lagging = summarize(cluster({ all, each: { 2: { applied: 0, peers } } }));
+        expect(lagging.detail).to.match(step).and.include('catching up').and.not.include('No action');
+      });
+
+    it('believes the newest replica that reports the phase', () => {
+      const detailOf = (each: Shape['each'] & object) =>
+        summarize(cluster({ all: { ...inPhase('holding'), applied: 5 }, each })).detail;
+      expect(detailOf({ 2: { ...inPhase('none'), applied: 6 } })).to.equal('No action is needed.');
+      expect(detailOf({ 2: { move: null, applied: 6 } })).to.include('--confirm');
+    });
+  });
 
   it('counts the failures that any choice of voters survives', () => {
     const five = [1, 2, 3, 4, 5];

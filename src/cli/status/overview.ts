@@ -1,4 +1,5 @@
 import { printable } from '../../runtime/printable.js';
+import { isClosedToClients } from '../../status/findings.js';
 import {
   hasFullDisk,
   hasHangingDisk,
@@ -68,5 +69,6 @@ function stateOf(report: ReachableStatus): string {
   if (hasHangingDisk({ report })) return 'disk hangs';
   if (hasFullDisk({ report })) return 'disk full';
   if (isCatchingUp(report)) return 'catching up';
-  return report.serving ? 'serving' : 'not serving';
+  if (!report.serving) return 'not serving';
+  return isClosedToClients(report) ? 'closed' : 'serving';
 }

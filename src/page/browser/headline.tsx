@@ -94,6 +94,10 @@ function remedyOf(connection: Connection, act: Act): ComponentChildren {
   );
 }
 
+/** Shows the parts in backticks as code. */
+const withCode = (text: string): ComponentChildren =>
+  text.split('`').map((part, index) => (index % 2 === 0 ? part : <code key={index}>{part}</code>));
+
 export function HeadlineView({ connection, act }: { connection: Connection; act: Act }) {
   const { level, sentence, tolerance, advice, command } = headlineOf(connection);
   return (
@@ -107,7 +111,7 @@ export function HeadlineView({ connection, act }: { connection: Connection; act:
         </h1>
       </div>
       <p>
-        <span>{advice}</span>
+        <span>{withCode(advice)}</span>
         {command !== undefined && <Command text={command} />}
         {remedyOf(connection, act)}
       </p>

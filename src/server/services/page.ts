@@ -12,6 +12,7 @@ import type { Server } from '../../rpc/server.js';
 import { listedVoters } from '../../replicated-log/listed-voters.js';
 import { peerAddressBeside } from '../addresses.js';
 import type { CallCounters } from '../monitoring/call-counters.js';
+import { moveOf } from '../monitoring/move.js';
 import { trialOf } from '../monitoring/trial.js';
 import { statusToWire } from '../inspect.js';
 
@@ -130,6 +131,7 @@ export function statusAndPage(options: PageOptions): {
     peerServicesOpen: options.arePeerServicesOpen(),
     restorable: options.restorable(),
     trial: trialOf(replica.administration, Date.now()),
+    move: moveOf(replica.administration),
     activity: from === undefined ? undefined : recorder.activity(from),
   });
   return { status: ownStatus, page: pageOf(options, ownStatus, recorder.log) };

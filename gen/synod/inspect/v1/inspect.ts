@@ -116,7 +116,22 @@ export interface GetStatusResponse {
     | number
     | undefined;
   /** Absent unless the cluster holds a copy that `synod migrate --follow` has made. */
-  trial: Trial | undefined;
+  trial:
+    | Trial
+    | undefined;
+  /** Absent in version 0.6.0 and earlier. */
+  move: Move | undefined;
+}
+
+/** Move is the state of a move from or to etcd. */
+export interface Move {
+  /**
+   * One of none, waiting (relays are open, and nothing is copied), trial, importing,
+   * fencing, aborted, holding, frozen and handed-over.
+   */
+  phase: string;
+  /** Describes writes to etcd that Synod may lack. Absent if none is known. */
+  loss?: string | undefined;
 }
 
 /** Trial describes the copy of an etcd cluster. */
@@ -420,6 +435,7 @@ function createBaseGetStatusResponse(): GetStatusResponse {
     commit: undefined,
     maxStateVersion: undefined,
     trial: undefined,
+    move: undefined,
   };
 }
 
@@ -520,6 +536,9 @@ export const GetStatusResponse: MessageFns<GetStatusResponse> = {
     }
     if (message.trial !== undefined) {
       Trial.encode(message.trial, writer.uint32(282).fork()).join();
+    }
+    if (message.move !== undefined) {
+      Move.encode(message.move, writer.uint32(290).fork()).join();
     }
     return writer;
   },
@@ -791,6 +810,71 @@ export const GetStatusResponse: MessageFns<GetStatusResponse> = {
             }
 
             message.trial = Trial.decode(reader, reader.uint32());
+            continue;
+          }
+          case 36: {
+            if (tag !== 290) {
+              break;
+            }
+
+            message.move = Move.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseMove(): Move {
+  return { phase: "", loss: undefined };
+}
+
+export const Move: MessageFns<Move> = {
+  encode(message: Move, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.phase !== "") {
+      writer.uint32(10).string(message.phase);
+    }
+    if (message.loss !== undefined) {
+      writer.uint32(18).string(message.loss);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Move {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseMove();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.phase = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.loss = reader.string();
             continue;
           }
         }
