@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ImportedChange } from '../state/mvcc/import.js';
-import { MigrationError, type Endpoints } from './endpoints.js';
+import { MigrationError, withOwnSignal, type Endpoints } from './endpoints.js';
 import { followChanges } from './source.js';
 
 /** Whole revisions. */
@@ -16,31 +16,56 @@ const changeBytes = 200;
 const pollMs = 10;
 /** In units of the timeout of a call. A watch has no deadline, and etcd must first read the history that it asks for. */
 const silenceLimit = 3;
+/** If no timer has fired for this long, the process was stopped. */
+const stopLimitMs = 1000;
 
-/** The changes that a watch of etcd has delivered, and Synod has not received yet. */
+const bytesOf = ({ key, value }: ImportedChange): number => changeBytes + key.length + value.length;
+
+/**
+ * The changes that a watch of etcd has delivered, and Synod has not received yet. A watch that is not read falls behind, and stalls etcd
+ * when it is read again; see gap.ts. It therefore ends when the backlog is full, or the process was stopped.
+ */
 export class Backlog {
+  /** Keeps the watch open while the backlog is full, for a gap that only a watch can close. */
+  waitsForRoom = false;
   readonly #batches: Batch[] = [];
   #bytes = 0;
-  #isStarted = false;
+  #isWatching = false;
   #responseMs = 0;
+  #awakeMs = 0;
   #failure: { readonly error: unknown } | undefined;
 
   constructor(private readonly etcd: Endpoints) {}
 
-  /** Only the first call starts a watch. */
-  startAfter(revision: number): void {
-    if (this.#isStarted) return;
-    this.#isStarted = true;
-    followChanges(this.etcd, revision, (changes) => this.#add(changes)).catch((error: unknown) => {
-      this.#failure = { error };
-    });
+  /** Whether nothing can be taken before another watch starts. */
+  get needsWatch(): boolean {
+    return !this.#isWatching && this.#batches.length === 0 && this.#failure === undefined;
   }
 
-  /** Waits for changes that etcd is known to have. @throws MigrationError */
-  async take(): Promise<Batch> {
+  startAfter(revision: number): void {
+    this.#isWatching = true;
+    this.#awakeMs = performance.now();
+    const timer = setInterval(() => {
+      if (!this.#wasStopped) this.#awakeMs = performance.now();
+    }, stopLimitMs / 4);
+    void withOwnSignal(this.etcd.signal, (signal) =>
+      followChanges(this.etcd.until(signal), revision, (changes) => this.#add(changes)),
+    )
+      .catch((error: unknown) => {
+        this.#failure = { error };
+      })
+      .finally(() => {
+        clearInterval(timer);
+        this.#isWatching = false;
+      });
+  }
+
+  /** Waits for changes that etcd is known to have. Returns undefined if the watch has ended. @throws MigrationError */
+  async take(): Promise<Batch | undefined> {
     const startMs = performance.now();
     while (this.#batches.length === 0) {
       if (this.#failure !== undefined) throw this.#failure.error;
+      if (!this.#isWatching) return undefined;
       if (performance.now() - Math.max(startMs, this.#responseMs) > silenceLimit * this.etcd.timeoutMs)
         throw new MigrationError('etcd: the watch delivers no changes', 'DEADLINE_EXCEEDED');
       await this.#pause();
@@ -56,13 +81,21 @@ export class Backlog {
     return { bytes, changes: this.#batches.splice(0, count).flatMap(({ changes }) => changes) };
   }
 
-  async #add(changes: readonly ImportedChange[]): Promise<void> {
+  get #wasStopped(): boolean {
+    return performance.now() - this.#awakeMs > stopLimitMs;
+  }
+
+  /** Returns whether the watch continues. */
+  async #add(changes: readonly ImportedChange[]): Promise<boolean> {
     this.#responseMs = performance.now();
-    if (changes.length === 0) return;
-    const bytes = changes.reduce((sum, { key, value }) => sum + changeBytes + key.length + value.length, 0);
+    // A watch that ended within a long revision would never get past it.
+    if (changes.length === 0) return true;
+    const bytes = changes.reduce((sum, change) => sum + bytesOf(change), 0);
     this.#batches.push({ changes, bytes });
     this.#bytes += bytes;
+    if (!this.waitsForRoom) return this.#bytes <= limitBytes && !this.#wasStopped;
     while (this.#bytes > limitBytes) await this.#pause();
+    return true;
   }
 
   #pause(): Promise<void> {

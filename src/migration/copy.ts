@@ -1,17 +1,22 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { ImportServiceService as importService, type ApplyResponse } from '../../gen/synod/admin/v1/admin.js';
-import { inSteps } from '../etcd-data/database.js';
+import {
+  ImportServiceService as importService,
+  type ApplyResponse,
+  type SourceSize,
+} from '../../gen/synod/admin/v1/admin.js';
+import { inSteps, type EtcdDatabase } from '../etcd-data/database.js';
 import type { Auth } from '../state/auth/auth.js';
 import { importStepToWire } from '../state/codec/administration-wire.js';
-import type { ImportAction } from '../state/import-steps.js';
+import { importStepProblem, type ImportAction } from '../state/import-steps.js';
 import type { ImportedChange } from '../state/mvcc/import.js';
 import { initialCounters } from '../state/mvcc/store.js';
 import { Backlog } from './backlog.js';
 import { compareKeys } from './compare.js';
-import { MigrationError, Mismatch, type Endpoints } from './endpoints.js';
+import { MigrationError, Mismatch, Refusal, type Endpoints } from './endpoints.js';
+import { gapBytesAfter, gapLimitBytes, sizeOf } from './gap.js';
 import { CopiedLeases } from './leases.js';
 import { compactRevisionOf, headerOf, isReadable, revisionOf } from './reads.js';
-import { hasAuth, withSnapshot } from './source.js';
+import { changesAfter, compactedEarly, hasAuth, withSnapshot } from './source.js';
 
 type CopyPhase = 'importing' | 'following' | 'comparing' | 'waiting' | 'fencing';
 
@@ -68,6 +73,8 @@ export class Copy {
   caughtUpMs = 0;
   /** Called when the copy has become restricted, before it gets any further change. */
   onRestricted: (() => void) | undefined;
+  /** Awaited before a snapshot is downloaded to close a gap. */
+  onLargeGap: (() => Promise<void>) | undefined;
   readonly leases: CopiedLeases;
   readonly #backlog: Backlog;
   /** Resolves with the number of the last step. */
@@ -75,6 +82,9 @@ export class Copy {
   #revision: number;
   #compactRevision: number;
   #isRestricted: boolean;
+  /** The last size of etcd whose revision the copy has reached. */
+  #sourceSize: SourceSize | undefined;
+  #measuredMs = -Infinity;
   #maintainedMs = 0;
   #unmaintainedBytes = 0;
 
@@ -87,6 +97,7 @@ export class Copy {
     this.#revision = claimed.copiedRevision;
     this.#compactRevision = claimed.compactRevision;
     this.#isRestricted = claim.isRestricted;
+    this.#sourceSize = claimed.source?.contact?.sourceSize;
     this.#backlog = new Backlog(options.etcd);
     this.leases = new CopiedLeases(options, (action) => this.send(action));
   }
@@ -103,11 +114,18 @@ export class Copy {
     return this.#revision;
   }
 
+  get sourceSize(): SourceSize | undefined {
+    return this.#sourceSize;
+  }
+
   get claimStep(): number | undefined {
     return this.claimed.source?.claimStep;
   }
 
-  /** Whether etcd has all revisions since the last one of the copy. Only a comparison shows that they continue it. */
+  /**
+   * Whether etcd has all revisions since the last one of the copy. Only a comparison shows that they continue it. If they are many,
+   * `catchUp` takes them from a snapshot.
+   */
   async canResume(): Promise<boolean> {
     return this.#revision > 0 && isReadable(this.options.etcd, this.#revision);
   }
@@ -115,25 +133,18 @@ export class Copy {
   /** Replaces the copy by a snapshot, and returns its users. */
   importSnapshot(): Promise<Auth> {
     const { etcd, onProgress } = this.options;
-    return withSnapshot(
-      etcd,
-      (bytes) => onProgress({ phase: 'downloading', bytes }),
-      async (database) => {
-        const auth = await database.auth();
-        if (auth.isEnabled) await this.restrict();
-        const compactRevision = await database.compactRevision();
-        const latest = await revisionOf(etcd);
-        await this.send({ kind: 'begin', compactRevision });
-        this.#revision = initialCounters.revision;
-        for await (const action of inSteps(database.changes())) {
-          await this.send(action);
-          onProgress({ phase: 'importing', revision: this.#revision, lagRevisions: latest - this.#revision });
-        }
-        this.#revision = Math.max(this.#revision, compactRevision);
-        this.#compactRevision = compactRevision;
-        return auth;
-      },
-    );
+    return this.#withSnapshot(async (database) => {
+      const compactRevision = await database.compactRevision();
+      const latest = await revisionOf(etcd);
+      await this.send({ kind: 'begin', compactRevision });
+      this.#revision = initialCounters.revision;
+      for await (const action of inSteps(database.changes())) {
+        await this.send(action);
+        onProgress({ phase: 'importing', revision: this.#revision, lagRevisions: latest - this.#revision });
+      }
+      this.#revision = Math.max(this.#revision, compactRevision);
+      this.#compactRevision = compactRevision;
+    });
   }
 
   async followUntilChangeover(): Promise<void> {
@@ -174,21 +185,34 @@ export class Copy {
     phase: CopyPhase,
     inspect?: (changes: readonly ImportedChange[]) => Promise<void>,
   ): Promise<void> {
+    // A snapshot would prolong a pause of the clients, who then cause no gap.
+    const isPause = phase === 'fencing' || inspect !== undefined;
+    const size = isPause ? undefined : await this.#measureSource();
     const latest = await this.sourceRevision();
     if (latest < this.#revision)
       throw new MigrationError('the revision of etcd has fallen; was it restored?');
-    this.#backlog.startAfter(this.#revision);
+    const hadWatch = !this.#backlog.needsWatch;
+    let watchedBytes = 0;
     for (;;) {
+      if (this.#backlog.needsWatch) {
+        this.#backlog.waitsForRoom = isPause || (await this.#shortenGap()) > gapLimitBytes;
+        this.#backlog.startAfter(this.#revision);
+      }
       const lagRevisions = Math.max(0, latest - this.#revision);
       this.options.onProgress({ phase, revision: this.#revision, lagRevisions });
       const batch = lagRevisions === 0 ? undefined : await this.#backlog.take();
       if (phase !== 'fencing' && this.#needsMaintenance(batch !== undefined)) await this.#maintain();
-      if (batch === undefined) break;
+      if (lagRevisions === 0) break;
+      if (batch === undefined) continue;
       await inspect?.(batch.changes);
       this.leases.noteUses(batch.changes);
       for await (const action of inSteps(batch.changes)) await this.send(action);
       this.#unmaintainedBytes += batch.bytes;
+      watchedBytes += batch.bytes;
     }
+    // A short round shows that the watch has closed its gap.
+    if (hadWatch && watchedBytes <= gapLimitBytes / 2) this.#backlog.waitsForRoom = false;
+    if (size !== undefined && size.revision >= (this.#sourceSize?.revision ?? 0)) this.#sourceSize = size;
     this.caughtUpMs = performance.now();
   }
 
@@ -219,8 +243,61 @@ export class Copy {
     return sleep(Math.max(0, ms), undefined, { signal: this.options.etcd.signal });
   }
 
+  /** Returns what etcd must read for the next watch. Each snapshot has to halve that, so steady writes cannot cause them forever. */
+  async #shortenGap(): Promise<number> {
+    for (let formerBytes = Infinity; ;) {
+      const bytes = await gapBytesAfter(this.options.etcd, this.#revision, this.#sourceSize);
+      if (bytes <= gapLimitBytes || bytes > formerBytes / 2) return bytes;
+      formerBytes = bytes;
+      await this.onLargeGap?.();
+      await this.#withSnapshot((database) => this.#continueFrom(database));
+    }
+  }
+
+  /** Keeps the copy, and adds the later changes of a snapshot. */
+  async #continueFrom(database: EtcdDatabase): Promise<void> {
+    const { etcd, onProgress } = this.options;
+    const compactRevision = await database.compactRevision();
+    if (compactRevision > this.#revision) throw compactedEarly(compactRevision);
+    if (this.claimed.canFence) await this.#followCompaction(compactRevision);
+    const latest = await revisionOf(etcd);
+    for await (const action of inSteps(changesAfter(database, this.#revision))) {
+      if (action.kind === 'changes') this.leases.noteUses(action.changes);
+      await this.send(action);
+      onProgress({ phase: 'importing', revision: this.#revision, lagRevisions: latest - this.#revision });
+    }
+  }
+
+  /** @param copy must bring the copy to the last revision of the snapshot */
+  async #withSnapshot(copy: (database: EtcdDatabase) => Promise<void>): Promise<Auth> {
+    const { etcd, onProgress } = this.options;
+    const compactRevision = await compactRevisionOf(etcd, 0, await revisionOf(etcd));
+    const size = await sizeOf(etcd, compactRevision);
+    return withSnapshot(
+      etcd,
+      (bytes) => onProgress({ phase: 'downloading', bytes }),
+      async (database) => {
+        const auth = await database.auth();
+        if (auth.isEnabled) await this.restrict();
+        await copy(database);
+        this.#sourceSize = size;
+        return auth;
+      },
+    );
+  }
+
+  /** Returns undefined if the last size is recent. */
+  async #measureSource(): Promise<SourceSize | undefined> {
+    if (performance.now() - this.#measuredMs < maintenanceIntervalMs) return undefined;
+    this.#measuredMs = performance.now();
+    return sizeOf(this.options.etcd, this.#compactRevision);
+  }
+
   async #apply(number: number, action: ImportAction): Promise<ApplyResponse> {
     if (action.kind !== 'changes') return sendStep(this.options, number, action);
+    // A step with a very long value would not even reach Synod.
+    const problem = importStepProblem({ kind: 'import', run: this.options.run, number, action });
+    if (problem !== undefined) throw new Refusal(`${problem}; change or delete that key, and compact etcd`);
     const state = await sendStep(this.options, number, action).catch((error: unknown) => {
       const isRejected = error instanceof MigrationError && error.code === 'FAILED_PRECONDITION';
       throw isRejected && /revision \d/.test(error.message) ? new Mismatch(error.message) : error;
@@ -242,10 +319,14 @@ export class Copy {
   async #maintain(): Promise<void> {
     const { etcd } = this.options;
     if (!this.#isRestricted && (await hasAuth(etcd))) await this.restrict();
-    const revision = await compactRevisionOf(etcd, this.#compactRevision, this.#revision);
-    if (revision > this.#compactRevision) await this.send({ kind: 'compact', revision });
-    this.#compactRevision = revision;
+    await this.#followCompaction(await compactRevisionOf(etcd, this.#compactRevision, this.#revision));
     this.#maintainedMs = performance.now();
     this.#unmaintainedBytes = 0;
+  }
+
+  async #followCompaction(revision: number): Promise<void> {
+    if (revision <= this.#compactRevision) return;
+    await this.send({ kind: 'compact', revision });
+    this.#compactRevision = revision;
   }
 }

@@ -52,6 +52,13 @@ export async function withSnapshot<Value>(
   }
 }
 
+export async function* changesAfter(
+  database: EtcdDatabase,
+  revision: number,
+): AsyncGenerator<ImportedChange> {
+  for await (const change of database.changes()) if (change.modRevision > revision) yield change;
+}
+
 /** etcd 3.4 cannot report whether its authentication is enabled, so any user counts there. */
 export async function hasAuth(etcd: Endpoints): Promise<boolean> {
   try {
@@ -99,34 +106,43 @@ const watchFrom = (revision: number): WatchRequest => ({
   },
 });
 
+const longResponse =
+  'A watch can follow an etcd whose --max-request-bytes is at most 64 MiB; the next attempt takes these changes from a snapshot';
+
 const ended = (message: string): CallError =>
   new CallError({ code: 'UNAVAILABLE', reason: 'UNKNOWN', message });
 
+export const compactedEarly = (revision: number): MigrationError =>
+  new MigrationError(`etcd has compacted revision ${revision} before it was copied`);
+
 function changesOf({ events, canceled, cancelReason, compactRevision }: WatchResponse): ImportedChange[] {
-  if (compactRevision > 0n)
-    throw new MigrationError(`etcd has compacted revision ${compactRevision} before it was copied`);
+  if (compactRevision > 0n) throw compactedEarly(Number(compactRevision));
   if (canceled) throw ended(cancelReason);
   return events.flatMap(({ kv }) => (kv === undefined ? [] : changeFromEtcd(kv)));
 }
 
-/** Passes on all changes after a revision, in whole revisions. Calls `take` for each response, and ends only by an error. */
+/**
+ * Passes on the changes after a revision, in whole revisions. Calls `take` for each response, and returns when that returns false, or
+ * when a watch that had begun is interrupted. etcd may be far ahead by then, so the caller decides whether to start another.
+ */
 export function followChanges(
   etcd: Endpoints,
   after: number,
-  take: (changes: ImportedChange[]) => Promise<void>,
-): Promise<never> {
+  take: (changes: ImportedChange[]) => Promise<boolean>,
+): Promise<void> {
   // A member without a leader would stay silent.
   const metadata = new Metadata();
   metadata.set('hasleader', 'true');
-  let revision = after;
-  return etcd.retry(async (channel, onProgress) => {
+  let hasBegun = false;
+  const watch = etcd.retry(async (channel, onProgress) => {
+    if (hasBegun) return;
     // A watch does not report an expired token in a way that causes a new login.
     await headerOf(etcd);
     const revisions: ImportedChange[][] = [];
     for await (const response of duplexCall(
       channel,
       WatchService.watch,
-      [watchFrom(revision + 1)],
+      [watchFrom(after + 1)],
       metadata,
       etcd.signal,
     )) {
@@ -135,12 +151,16 @@ export function followChanges(
         if (last?.[0]?.modRevision === change.modRevision) last.push(change);
         else revisions.push([change]);
       }
+      hasBegun = true;
       onProgress();
       // The fragments of one response can hold a thousand revisions, and only the last one can continue.
       const changes = revisions.splice(0, revisions.length - Number(response.fragment)).flat();
-      revision = changes.at(-1)?.modRevision ?? revision;
-      await take(changes);
+      if (!(await take(changes))) return;
     }
     throw ended('the watch has ended');
+  });
+  return watch.catch((error: unknown) => {
+    const isTooLong = error instanceof MigrationError && error.code === 'RESOURCE_EXHAUSTED';
+    throw isTooLong ? new MigrationError(`${error.message}. ${longResponse}`) : error;
   });
 }

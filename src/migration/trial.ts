@@ -173,10 +173,21 @@ export class Trial {
   }
 
   async #follow(options: TrialOptions, copy: Copy): Promise<never> {
-    if (await copy.canResume()) this.#note(`resuming after revision ${copy.revision}`);
-    else {
+    let hasWaited = false;
+    // A pause between the snapshots of one attempt would only widen the gap.
+    const awaitSnapshot = async (): Promise<void> => {
+      if (hasWaited) return;
+      hasWaited = true;
       await copy.pause(Math.min(firstRetryMs * (2 ** this.#unprovenImports - 1), longestLoadRetryMs));
       this.#unprovenImports += 1;
+    };
+    copy.onLargeGap = async (): Promise<void> => {
+      await awaitSnapshot();
+      this.#note(`importing the changes after revision ${copy.revision} from a snapshot of etcd`);
+    };
+    if (await copy.canResume()) this.#note(`resuming after revision ${copy.revision}`);
+    else {
+      await awaitSnapshot();
       this.#note('importing a snapshot of etcd');
       await copy.importSnapshot();
     }
@@ -234,7 +245,12 @@ export class Trial {
     const lagRevisions = Math.max(0, (await copy.sourceRevision()) - copy.revision);
     if (lagRevisions === 0 || this.#progress?.revision !== copy.revision)
       this.#progress = { revision: copy.revision, timeMs: Date.now() };
-    const contact = { lagRevisions, timeMs: this.#progress.timeMs, failedComparisons: this.#unproven.size };
+    const contact = {
+      lagRevisions,
+      timeMs: this.#progress.timeMs,
+      failedComparisons: this.#unproven.size,
+      sourceSize: copy.sourceSize,
+    };
     await copy.send({ kind: 'report', isRestricted: false, contact, proof });
   }
 

@@ -36,6 +36,9 @@ export const receiveLimitBytes = 12 * 1024 * 1024;
 /** An event cannot be fragmented, and has both the new and the previous value, each of up to 10 MiB. */
 export const responseLimitBytes = 21 * 1024 * 1024;
 
+/** etcd divides a response of a watch into fragments of its `--max-request-bytes` plus 512 KiB. This has room for 64 MiB. */
+const etcdResponseLimitBytes = 65 * 1024 * 1024;
+
 /**
  * Disables retries in the channel, because only the caller can decide whether a retry is safe. Each channel has its own
  * connection, which is pinged while a call is running.
@@ -52,7 +55,6 @@ const channelOptions: ChannelOptions = {
   'grpc.keepalive_timeout_ms': 120_000,
   // With the default of 64 KiB, a follower receives less in a round trip than a busy leader appends.
   'grpc-node.flow_control_window': 4 * 1024 * 1024,
-  'grpc.max_receive_message_length': responseLimitBytes,
   'grpc.max_send_message_length': receiveLimitBytes,
 };
 
@@ -84,11 +86,13 @@ const rarePings: ChannelOptions = { 'grpc.keepalive_time_ms': 15_000, 'grpc.keep
 function channelWith(
   credentials: CredentialsWithinLimits,
   interceptors: readonly Interceptor[],
+  limitBytes = responseLimitBytes,
 ): ClosableClient {
   const { address, dialer, detectsSilence } = credentials;
   const channel = new ClosableClient(channelTarget(address), credentials, {
     ...channelOptions,
     ...(!detectsSilence && rarePings),
+    'grpc.max_receive_message_length': limitBytes,
     [lookupOption]: dialer.lookup,
     interceptors: [...interceptors],
   });
@@ -122,9 +126,22 @@ export function openQuietChannel(
   interceptors: readonly Interceptor[] = [],
   tls?: ConnectionTls,
 ): Client {
+  return channelWith(quietCredentials(address, tls), interceptors);
+}
+
+/** As `openQuietChannel`, for a migration, which must accept longer responses from etcd than Synod ever sends. */
+export function openEtcdChannel(
+  address: Address,
+  interceptors: readonly Interceptor[] = [],
+  tls?: ConnectionTls,
+): Client {
+  return channelWith(quietCredentials(address, tls), interceptors, etcdResponseLimitBytes);
+}
+
+function quietCredentials(address: Address, tls: ConnectionTls | undefined): CredentialsWithinLimits {
   const credentials = new CredentialsWithinLimits(address, tls, undefined, false);
   credentials.connectMs = connectionLimits.farConnectMs;
-  return channelWith(credentials, interceptors);
+  return credentials;
 }
 
 function routingMetadata(clusterId: string | undefined, isDirect: boolean): Metadata {

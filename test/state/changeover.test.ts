@@ -61,6 +61,20 @@ describe('a changeover in the replicated state', () => {
     const claim = (change: Partial<typeof trial> = {}) => ({ kind: 'claim', ...trial, ...change }) as const;
     const rewrite = (modRevision: number) => ({ ...lock, modRevision, version: modRevision - 1 });
 
+    it('records the size of the source only from state version 17 on', () => {
+      const sourceSize = { usedBytes: 4096, revision: 2, compactRevision: 1 };
+      const contact = { timeMs: 1, lagRevisions: 0, failedComparisons: 0, sourceSize };
+      const recorded = [16, 17].map((initialStateVersion) => {
+        driven.state = new KeyValueStateMachine({
+          sessionParameters: defaultSessionParameters,
+          initialStateVersion,
+        });
+        steps([claim(), { kind: 'report', isRestricted: false, contact }]);
+        return driven.state.administration.source?.contact?.sourceSize;
+      });
+      expect(recorded).to.deep.equal([undefined, sourceSize]);
+    });
+
     it('continues at the last whole revision, without the leases of the former run', () => {
       steps([claim(), ...copying, { kind: 'changes', changes: [rewrite(3)], isComplete: false }]);
       expect(step({ kind: 'compact', revision: 2 })).to.include('ahead of the copy');

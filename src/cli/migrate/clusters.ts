@@ -3,7 +3,7 @@ import type { Clusters } from '../../migration/copy.js';
 import { Endpoints, withOwnSignal } from '../../migration/endpoints.js';
 import { realRandom } from '../../nodejs/random.js';
 import { parseAddress } from '../../rpc/address.js';
-import { openQuietChannel } from '../../rpc/channel.js';
+import { openEtcdChannel } from '../../rpc/channel.js';
 import { clientFiles, openClientChannel, type ClientCredentials } from '../../rpc/client-channel.js';
 import { passwordLogin } from '../../rpc/login.js';
 import { importKey } from '../../rpc/metadata.js';
@@ -62,7 +62,7 @@ export async function channelsToEtcd(flags: EtcdFlags): Promise<Client[]> {
   return urlsOf(flags).map(({ address, hasTls }) => {
     const login = user === undefined ? [] : [passwordLogin(() => channel, user, password)];
     const files = hasTls && tls ? clientFiles(tls) : undefined;
-    const channel: Client = openQuietChannel(
+    const channel: Client = openEtcdChannel(
       parseAddress(address),
       login,
       files && { files, expects: 'host' },

@@ -52,7 +52,10 @@ function applyNumbered(target: ImportTarget, action: NumberedAction, rules: Rule
   }
   if (action.kind === 'compact') return compactCopy(target, action.revision);
   if (action.kind === 'report')
-    return { store, administration: { ...administration, source: source && withReport(source, action) } };
+    return {
+      store,
+      administration: { ...administration, source: source && withReport(source, action, version) },
+    };
   if (limits !== undefined && exceedsQuota(limits, usedBytes(store)))
     return `the data exceeds the quota of ${limits.quotaBytes} bytes`;
   switch (action.kind) {

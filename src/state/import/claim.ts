@@ -6,6 +6,7 @@
 
 import { isFencing, type ImportClaim, type ImportReport, type ImportSource } from '../changeover.js';
 import { canBeginImport, copiedRevision, type ImportStep } from '../import-steps.js';
+import type { StateVersion } from '../versions.js';
 import { emptied, importLease, type ImportTarget } from './copy.js';
 
 export const takenOver = 'another import has begun';
@@ -53,10 +54,16 @@ export function claim(
   return { store, administration: { ...administration, fence: before.fence + 1 } };
 }
 
-export const withReport = (source: ImportSource, report: ImportReport): ImportSource => ({
-  ...source,
-  isRestricted: source.isRestricted || report.isRestricted,
-  isProven: source.isProven || report.proof !== undefined,
-  contact: report.contact ?? source.contact,
-  proof: report.proof ?? source.proof,
-});
+export function withReport(source: ImportSource, report: ImportReport, version: StateVersion): ImportSource {
+  // A replica of an older release would drop the size.
+  const contact = version.watchesFences
+    ? report.contact
+    : report.contact && { ...report.contact, sourceSize: undefined };
+  return {
+    ...source,
+    isRestricted: source.isRestricted || report.isRestricted,
+    isProven: source.isProven || report.proof !== undefined,
+    contact: contact ?? source.contact,
+    proof: report.proof ?? source.proof,
+  };
+}

@@ -161,6 +161,17 @@ export interface Contact {
   lagRevisions: number;
   /** Number of replicas whose last comparison could not be completed. */
   failedComparisons: number;
+  /** Lets a later run estimate how much it has missed. Not recorded before state version 17. */
+  sourceSize?: SourceSize | undefined;
+}
+
+/** SourceSize is the used part of the file of a member of the source. */
+export interface SourceSize {
+  usedBytes: number;
+  /** The revision of the source at that time. */
+  revision: number;
+  /** The last compaction that was known at that time. */
+  compactRevision: number;
 }
 
 /** Proof is a comparison of all keys that has found no difference. */
@@ -1153,7 +1164,7 @@ export const ImportReport: MessageFns<ImportReport> = {
 };
 
 function createBaseContact(): Contact {
-  return { timeMs: 0, lagRevisions: 0, failedComparisons: 0 };
+  return { timeMs: 0, lagRevisions: 0, failedComparisons: 0, sourceSize: undefined };
 }
 
 export const Contact: MessageFns<Contact> = {
@@ -1166,6 +1177,9 @@ export const Contact: MessageFns<Contact> = {
     }
     if (message.failedComparisons !== 0) {
       writer.uint32(24).uint64(message.failedComparisons);
+    }
+    if (message.sourceSize !== undefined) {
+      SourceSize.encode(message.sourceSize, writer.uint32(34).fork()).join();
     }
     return writer;
   },
@@ -1205,6 +1219,82 @@ export const Contact: MessageFns<Contact> = {
             }
 
             message.failedComparisons = longToNumber(reader.uint64());
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.sourceSize = SourceSize.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseSourceSize(): SourceSize {
+  return { usedBytes: 0, revision: 0, compactRevision: 0 };
+}
+
+export const SourceSize: MessageFns<SourceSize> = {
+  encode(message: SourceSize, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.usedBytes !== 0) {
+      writer.uint32(8).uint64(message.usedBytes);
+    }
+    if (message.revision !== 0) {
+      writer.uint32(16).uint64(message.revision);
+    }
+    if (message.compactRevision !== 0) {
+      writer.uint32(24).uint64(message.compactRevision);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SourceSize {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSourceSize();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.usedBytes = longToNumber(reader.uint64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.revision = longToNumber(reader.uint64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.compactRevision = longToNumber(reader.uint64());
             continue;
           }
         }
