@@ -38,6 +38,8 @@ export async function checkTwoClusters({ etcd, synod }: Clusters): Promise<void>
     Promise.all(etcd.members.map(identify)),
     clustersAt(synod),
   ]);
+  if (new Set(targetIds).size > 1)
+    throw new Refusal('the addresses in --endpoints lead to different clusters; correct them');
   const own = sources.find(({ clusterId }) => clusterId !== undefined && targetIds.includes(clusterId));
   if (own !== undefined) throw new Refusal(`${own.name}: --from and --endpoints lead to the same cluster`);
   const [first, ...others] = sources.filter(({ clusterId }) => clusterId !== undefined);

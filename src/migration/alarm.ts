@@ -40,6 +40,21 @@ export async function foreignAlarm(etcd: Endpoints, alarmId?: string): Promise<s
   return `etcd has the alarm ${name} for member ${found.memberID}, which this migration has not raised; see \`etcdctl alarm list\``;
 }
 
+/**
+ * Describes why the fence with this id does not hold at a member; undefined if it holds.
+ * @param isWeak whether the member can list the alarm without enforcing it. It logs each probe of that as a failed request.
+ */
+export async function lapseOf(
+  member: Endpoints,
+  alarmId: string,
+  isWeak: boolean,
+): Promise<string | undefined> {
+  if (!(await hasAlarm(member, alarmId))) return "etcd's alarm was disarmed";
+  return !isWeak || (await rejectsWrites(member))
+    ? undefined
+    : 'another alarm of etcd, such as NOSPACE, has ended the fence';
+}
+
 /** A server can list an alarm without enforcing it. No lease has the id 0, so this attempt changes nothing in either case. */
 export async function rejectsWrites(etcd: Endpoints): Promise<boolean> {
   try {

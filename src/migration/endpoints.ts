@@ -70,6 +70,17 @@ export class Endpoints {
     return this.retry((channel) => unaryCall(channel, method)(request, { timeoutMs, signal }));
   }
 
+  /** As `call`, without retries. @throws MigrationError */
+  callOnce<Request, Response>(
+    method: MethodDefinition<Request, Response>,
+    request: Request,
+  ): Promise<Response> {
+    const { timeoutMs, signal } = this;
+    return this.until(signal, -1).retry((channel) =>
+      unaryCall(channel, method)(request, { timeoutMs, signal }),
+    );
+  }
+
   /**
    * Calls every member once, and leaves out those that do not respond.
    * @param isStrict leaves out only those that accept no connection, or send nothing

@@ -5,19 +5,20 @@
  */
 
 import type { ApplyResponse } from '../../gen/synod/admin/v1/admin.js';
-import { formatAddress, type Address } from '../rpc/address.js';
-import { isRelay } from '../rpc/relay-probe.js';
 import { initialAuth, type Auth } from '../state/auth/auth.js';
 import { ChangeoverPhase, hasChangedOver, isFencing, type Changeover } from '../state/changeover.js';
 import { checkTwoClusters } from './addresses.js';
 import { clearAlarm, foreignAlarm, hasAlarm, raiseAlarm, rejectsWrites } from './alarm.js';
-import { Copy, importStateOf, isRestricted, sendStep, type MigrationOptions } from './copy.js';
+import { authChanges } from './auth-changes.js';
+import { cannotFence, checkSource, locksClientsOut, silentRelay, type FenceOptions } from './conditions.js';
+import { Copy, importStateOf, isRestricted, sendStep } from './copy.js';
 import { MigrationError, Mismatch, withOwnSignal, type Endpoints } from './endpoints.js';
 import { checkConfirmation, confirmStopped, watchUntilConfirmed } from './hold.js';
 import { keepLeasesAlive } from './leases.js';
-import { checkNotFrozen, otherSource, targetObstacle, type Migrated } from './migration.js';
+import type { FoundMember } from './members.js';
+import { checkNotFrozen, targetObstacle, type Migrated } from './migration.js';
 import { clusterIdOf, leaseIdsOf, overdueLeases, respondingClusters, revisionOf } from './reads.js';
-import { currentAuth, hasAuth, hasAuthChanged } from './source.js';
+import { currentAuth, hasAuthChanged } from './source.js';
 
 /** What this run knows of the two clusters, for the message of a failure. */
 export type Standing =
@@ -34,46 +35,25 @@ export type Standing =
   /** The hold has ended. */
   | 'confirmed';
 
-export interface FenceOptions extends MigrationOptions {
-  readonly etcdAddresses: readonly Address[];
-  /** The member id that this attempt invents for its alarm. */
-  readonly alarmId: string;
-  /** Whether the calls to Synod identify a user. */
-  readonly hasCredentials: boolean;
-  readonly onNote: (text: string) => void;
-}
-
 /** The writes stop only once a round of catching up is this short, because the pause has one such round. */
 const lagLimitMs = 500;
 /** A shorter pause costs no client its lease, and renewals would prolong it. */
 const renewalDelayMs = 1000;
 const relayPollMs = 10;
 
-export const silentRelay = (id: number): string =>
-  `replica ${id} of Synod may relay clients to etcd, and does not respond; start it, or stop it for good and remove it`;
+/** A member that does not respond within this time must not prolong the pause. The hold probes it again. */
+const probeLimitMs = 1000;
 
-export const cannotFence = 'a fence and an abort need state version 16; upgrade all replicas of Synod';
-
-export const needsCredentials =
-  "etcd's authentication will apply in Synod once it opens; give --user or --cert of a user with the role root";
-
-export const locksClientsOut =
-  "Synod's access file would lock out etcd's clients, which need no user now; restart Synod without --access";
-
-/** Describes an address of etcd that is a relay, which would hold the calls of the command during the pause; undefined if there is none. */
-export async function relayedSource(
-  { etcd, etcdAddresses }: FenceOptions,
-  { relays }: ApplyResponse,
-): Promise<string | undefined> {
-  if (relays.length === 0) return undefined;
-  const found = await Promise.all(etcdAddresses.map((one) => isRelay(one, etcd.timeoutMs, etcd.signal)));
-  etcd.signal.throwIfAborted();
-  const address = etcdAddresses.find((_, index) => found[index]);
-  return address && `${formatAddress(address)} is a relay of Synod; give etcd's own addresses in --from`;
+class AuthChanged extends MigrationError {
+  /** @param found the present users, if they are known */
+  constructor(readonly found: Auth | undefined) {
+    super('the users of etcd have changed during the changeover');
+  }
 }
 
 export class FencedMigration {
   standing: Standing = 'unchanged';
+  readonly #warnings = new Set<string>();
 
   constructor(private readonly options: FenceOptions) {}
 
@@ -90,13 +70,11 @@ export class FencedMigration {
     if (changeover === undefined) throw new MigrationError('Synod has no record of the fence');
     if (changeover.phase === ChangeoverPhase.HOLDING) {
       this.standing = 'holding';
-      const loss = await watchUntilConfirmed(this.options, changeover);
-      this.standing = 'confirmed';
-      if (loss !== undefined) throw new MigrationError(loss);
+      await watchUntilConfirmed(this.options, changeover, () => (this.standing = 'confirmed'));
     } else {
       await this.#checkNoOtherSource(changeover);
       this.standing = 'confirmed';
-      await checkConfirmation(this.options, changeover);
+      await checkConfirmation(this.options, await importStateOf(this.options.synod));
     }
     return moved?.result ?? { revision: changeover.revision };
   }
@@ -133,8 +111,8 @@ export class FencedMigration {
     if (changeover === undefined || !hasChangedOver(state))
       throw new MigrationError('there is nothing to confirm: no migration with --fence has opened Synod');
     this.standing = standingOf(state);
-    if (changeover.phase === ChangeoverPhase.HOLDING) await confirmStopped(this.options, changeover);
-    else await checkConfirmation(this.options, changeover);
+    if (changeover.phase === ChangeoverPhase.HOLDING) await confirmStopped(this.options, state);
+    else await checkConfirmation(this.options, state);
     return changeover.revision;
   }
 
@@ -142,7 +120,7 @@ export class FencedMigration {
     found: ApplyResponse,
     checkNewAttempt: () => void,
   ): Promise<{ result: Migrated; changeover: Changeover | undefined }> {
-    const { etcd, synod, hasCredentials } = this.options;
+    const { etcd, synod } = this.options;
     if (!found.canFence) throw new MigrationError(cannotFence);
     const { state, wasFenced } = await this.#endEarlierAttempt(found);
     if (!wasFenced) checkNewAttempt();
@@ -151,22 +129,34 @@ export class FencedMigration {
     await checkTwoClusters(this.options);
     await this.#checkNoForeignAlarm();
     const sourceClusterId = await clusterIdOf(etcd);
-    const other = otherSource(state, sourceClusterId) ?? (await relayedSource(this.options, state));
-    if (other !== undefined) throw new MigrationError(other);
-    if (!hasCredentials && (await hasAuth(etcd))) throw new MigrationError(needsCredentials);
+    // The attempt that this run resumes has already taken the risk.
+    const acceptsAuthRisk = this.options.acceptsAuthRisk || wasFenced || isFencing(found);
+    const checkConditions = (): Promise<readonly FoundMember[]> =>
+      this.#checkConditions(sourceClusterId, acceptsAuthRisk);
+    await checkConditions();
     const claim = { sourceClusterId, isMove: true, isRestricted: await isRestricted(this.options) };
     const copy = await Copy.take(this.options, state, { ...claim, hasMismatch: false });
-    const { keys, auth } = await this.#prepare(copy).catch(async (error: unknown) => {
-      if (!(error instanceof Mismatch)) throw error;
-      // The next run must not continue this copy.
-      await Copy.take(this.options, await importStateOf(synod), { ...claim, hasMismatch: true });
-      throw new MigrationError(`${error.message}, so the copy is discarded`);
-    });
+    const { keys, auth, members } = await this.#prepare(copy, checkConditions).catch(
+      async (error: unknown) => {
+        if (!(error instanceof Mismatch)) throw error;
+        // The next run must not continue this copy.
+        await Copy.take(this.options, await importStateOf(synod), { ...claim, hasMismatch: true });
+        throw new MigrationError(`${error.message}, so the copy is discarded`);
+      },
+    );
     const startMs = performance.now();
-    const { changeover, users } = await withOwnSignal(etcd.signal, (signal) => {
+    const changeover = await withOwnSignal(etcd.signal, (signal) => {
       void keepLeasesAlive(etcd, copy.leases.grantedSeconds, renewalDelayMs, signal);
-      return this.#changeOver(copy, sourceClusterId, auth);
+      return this.#changeOver(copy, { clusterId: sourceClusterId, members }, auth);
+    }).catch(async (error: unknown) => {
+      if (!(error instanceof AuthChanged)) throw error;
+      // The snapshot that shows the difference must not prolong the pause.
+      const changes = authChanges(auth, error.found ?? (await currentAuth(etcd, auth)));
+      throw new MigrationError(
+        `${error.message}: ${changes ?? 'the change was undone'}. Check who has done that`,
+      );
     });
+    const users = auth.users.size;
     const changeoverMs = Math.round(performance.now() - startMs);
     return {
       changeover,
@@ -195,23 +185,44 @@ export class FencedMigration {
     return { state, wasFenced };
   }
 
+  /** Returns the members of etcd. @throws MigrationError */
+  async #checkConditions(clusterId: string, acceptsAuthRisk: boolean): Promise<readonly FoundMember[]> {
+    const { synod, onNote } = this.options;
+    const options = { ...this.options, acceptsAuthRisk };
+    const { obstacles, warnings, members } = await checkSource(
+      options,
+      await importStateOf(synod),
+      clusterId,
+    );
+    if (obstacles.length > 0) throw new MigrationError(obstacles.join('. Also, '));
+    for (const warning of warnings) {
+      if (!this.#warnings.has(warning)) onNote(`warning: ${warning}`);
+      this.#warnings.add(warning);
+    }
+    return members;
+  }
+
   /** Does all that can be done before the pause. */
-  async #prepare(copy: Copy): Promise<{ keys: number; auth: Auth }> {
-    const { etcd, synod, hasCredentials } = this.options;
+  async #prepare(
+    copy: Copy,
+    checkConditions: () => Promise<readonly FoundMember[]>,
+  ): Promise<{ keys: number; auth: Auth; members: readonly FoundMember[] }> {
+    const { etcd, synod } = this.options;
     const known = (await copy.canResume())
       ? await currentAuth(etcd, initialAuth)
       : await copy.importSnapshot();
     await copy.followUntilChangeover();
     const keys = await copy.compare();
-    const auth = (await hasAuthChanged(etcd, known)) === true ? await currentAuth(etcd, known) : known;
-    if (auth.isEnabled && !hasCredentials) throw new MigrationError(needsCredentials);
+    // The operator may have waited for days.
+    const members = await checkConditions();
+    const auth = await currentAuth(etcd, known);
     await this.#checkNoForeignAlarm();
     await this.#shortenLag(copy);
     const { silentRelays, hasAccessFile } = await importStateOf(synod);
     if (hasAccessFile && !auth.isEnabled) throw new MigrationError(locksClientsOut);
     const [silent] = silentRelays;
     if (silent !== undefined) throw new MigrationError(silentRelay(silent));
-    return { keys, auth };
+    return { keys, auth, members };
   }
 
   async #shortenLag(copy: Copy): Promise<void> {
@@ -231,29 +242,32 @@ export class FencedMigration {
   /** The pause. Any failure aborts the attempt, unless Synod responds that it has opened. */
   async #changeOver(
     copy: Copy,
-    sourceClusterId: string,
+    source: { readonly clusterId: string; readonly members: readonly FoundMember[] },
     known: Auth,
-  ): Promise<{ changeover: Changeover | undefined; users: number }> {
+  ): Promise<Changeover | undefined> {
     const { etcd, alarmId } = this.options;
-    let auth = known;
+    const sourceUrls = source.members.map(({ server }) => server.url);
     try {
       this.standing = 'undecided';
-      await this.#awaitRelays(copy, await copy.send({ kind: 'fence', sourceClusterId, alarmId }));
+      await this.#awaitRelays(
+        copy,
+        await copy.send({ kind: 'fence', sourceClusterId: source.clusterId, alarmId, sourceUrls }),
+      );
       await raiseAlarm(etcd, alarmId);
       await copy.catchUp('fencing');
       await copy.leases.update();
-      auth = await this.#finalAuth(known);
+      const auth = await this.#finalAuth(known);
       await copy.checkRevision();
-      await this.#checkFence(copy.revision);
+      await this.#checkFence(copy.revision, source.members);
       const { changeover } = await copy.send({ kind: 'finish', auth });
-      return { changeover, users: auth.users.size };
+      return changeover;
     } catch (error) {
       etcd.signal.throwIfAborted();
       const changeover = await this.#abortOwn().catch((failure: unknown) => {
         if (!(failure instanceof MigrationError)) throw failure;
       });
       if (changeover === undefined) throw error;
-      return { changeover, users: auth.users.size };
+      return changeover;
     }
   }
 
@@ -271,15 +285,24 @@ export class FencedMigration {
   async #finalAuth(known: Auth): Promise<Auth> {
     const { etcd } = this.options;
     const hasChanged = await hasAuthChanged(etcd, known);
-    if (hasChanged === true) throw new MigrationError('the users of etcd have changed during the changeover');
-    return hasChanged === false ? known : currentAuth(etcd, known);
+    if (hasChanged === true) throw new AuthChanged(undefined);
+    const found = hasChanged === false ? known : await currentAuth(etcd, known);
+    if (authChanges(known, found) !== undefined) throw new AuthChanged(found);
+    return found;
   }
 
-  async #checkFence(revision: number): Promise<void> {
+  async #checkFence(revision: number, members: readonly FoundMember[]): Promise<void> {
     const { etcd, alarmId } = this.options;
     await this.#checkNoForeignAlarm(alarmId);
-    const holds =
-      (await hasAlarm(etcd, alarmId)) && (await rejectsWrites(etcd)) && (await revisionOf(etcd)) === revision;
+    const running = members.filter(({ response }) => response !== undefined);
+    const rejections = await Promise.all([
+      hasAlarm(etcd, alarmId),
+      rejectsWrites(etcd),
+      ...running.map(({ server }) =>
+        rejectsWrites(server.calls.until(etcd.signal, probeLimitMs)).catch(() => true),
+      ),
+    ]);
+    const holds = rejections.every(Boolean) && (await revisionOf(etcd)) === revision;
     if (!holds) throw new MigrationError('the alarm has not stopped the writes to etcd; was it disarmed?');
   }
 

@@ -1,92 +1,174 @@
 // The time between the opening of Synod and the operator's confirmation that etcd is stopped.
 
-import { ChangeoverPhase, type Changeover } from '../state/changeover.js';
-import { hasAlarm, raiseAlarm } from './alarm.js';
-import { importStateOf, sendStep, type Clusters } from './copy.js';
-import { MigrationError, poll, type Endpoints } from './endpoints.js';
-import { clusterIdOf, clustersAt, headerOf, respondingClusters } from './reads.js';
-
-type OnNote = (text: string) => void;
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { ApplyResponse } from '../../gen/synod/admin/v1/admin.js';
+import {
+  ChangeoverPhase,
+  possibleLoss,
+  type Changeover,
+  type FenceObservation,
+} from '../state/changeover.js';
+import type { FenceOptions } from './conditions.js';
+import { importStateOf, sendStep } from './copy.js';
+import { MigrationError, OtherMove, poll } from './endpoints.js';
+import { FenceWatch, lostRevisions } from './fence-watch.js';
+import { isOfCluster, look, serversAt } from './server.js';
 
 const wrongConfirmation =
   'etcd still responds after the confirmation, so a lock can get two holders; stop all of its members now';
+const lateStop = 'etcd was still running after the confirmation, so a lock may have had two holders';
+const givenUp =
+  'The alarm stays as it is. If etcd is in service again, stop this Synod cluster, whose data is outdated. To keep Synod and fence etcd again, add --accept-loss';
 
-/** An address can lead to Synod by now, while etcd still runs at the others. @throws MigrationError */
-async function fencedCluster(from: Endpoints, changeover: Changeover): Promise<Endpoints> {
-  if ((await clusterIdOf(from)) === changeover.sourceClusterId) return from;
-  const { members } = from;
-  const isFenced = await Promise.all(members.map((member) => stillResponds(member, changeover)));
-  const member = members.find((_, index) => isFenced[index]);
-  if (member !== undefined) return member;
-  throw new MigrationError('--from no longer leads to the fenced cluster, so its alarm is not watched');
+/** How long a confirmation waits for the watch to record that etcd has stopped. */
+const recordLimitMs = 5000;
+const recordPollMs = 100;
+
+/** @throws MigrationError if a restore has replaced Synod */
+function changeoverOf({ changeover }: ApplyResponse): Changeover {
+  if (changeover === undefined) throw new MigrationError('Synod has no record of the fence');
+  return changeover;
 }
 
-/** Raises the alarm again if someone has disarmed it. Describes the writes that etcd has accepted; undefined if there are none. */
-async function keepFence(
-  from: Endpoints,
-  changeover: Changeover,
-  onNote: OnNote,
-): Promise<string | undefined> {
-  const { sourceClusterId, alarmId, revision } = changeover;
-  const etcd = await fencedCluster(from, changeover);
-  if (!(await hasAlarm(etcd, alarmId))) {
-    await raiseAlarm(etcd, alarmId);
-    onNote("warning: etcd's alarm was disarmed, and is now raised again");
-  }
-  const header = await headerOf(etcd);
-  return String(header.clusterId) === sourceClusterId && Number(header.revision) > revision
-    ? `etcd has accepted writes while its alarm was disarmed: Synod lacks its revisions ${revision + 1} to ${header.revision}`
-    : undefined;
+/** Writes to Synod's log what it does not have yet. Before state version 17, only this process knows it. */
+async function record(
+  options: FenceOptions,
+  state: ApplyResponse,
+  seen: FenceObservation,
+): Promise<Changeover> {
+  const known = changeoverOf(state);
+  const loss = seen.loss ?? known.loss;
+  const isHolding = known.phase === ChangeoverPhase.HOLDING;
+  const isSourceStopped = (isHolding ? seen.isSourceStopped : undefined) ?? known.isSourceStopped;
+  if (loss === known.loss && isSourceStopped === known.isSourceStopped) return known;
+  if (!state.canWatch) return { ...known, loss };
+  return changeoverOf(await sendStep(options, 0, { kind: 'observe', ...seen }));
 }
 
-/** Keeps etcd fenced until the hold has ended. Describes what has broken the guarantees of the move; undefined if nothing has. */
+/** Keeps etcd fenced until the hold has ended. @throws MigrationError unless the guarantees of the move have held */
 export async function watchUntilConfirmed(
-  { etcd, synod, onNote }: Clusters & { readonly onNote: OnNote },
-  changeover: Changeover,
-): Promise<string | undefined> {
-  onNote(
-    `Synod is open at revision ${changeover.revision}: direct the clients to it, stop etcd for good, and then run \`synod migrate --confirm\``,
-  );
-  let loss: string | undefined;
-  const watchEtcd = async (): Promise<boolean> => {
-    const found = await keepFence(etcd, changeover, onNote);
-    if (found !== undefined && found !== loss) onNote(`warning: ${found}`);
-    loss = found ?? loss;
-    return false;
-  };
-  const isConfirmed = async (): Promise<boolean> =>
-    (await importStateOf(synod)).changeover?.phase === ChangeoverPhase.CONFIRMED;
-  // A call to a stopped etcd takes until its timeout, so neither check waits for the other. The signal of `etcd` ends the first.
-  await Promise.race([poll(watchEtcd, onNote, etcd.signal), poll(isConfirmed, onNote, synod.signal)]);
-  // A confirmation with a mistyped --from finds no etcd, but this command has reached etcd at its addresses.
-  if (!(await stillResponds(etcd, changeover))) return loss;
-  return loss === undefined ? wrongConfirmation : `${loss}; ${wrongConfirmation}`;
-}
-
-const stillResponds = async (etcd: Endpoints, { sourceClusterId }: Changeover): Promise<boolean> =>
-  (await clustersAt(etcd)).includes(sourceClusterId);
-
-/** A command that finds the migration confirmed must not repeat a success that it can see to be false. */
-export async function checkConfirmation(
-  { etcd, onNote }: Clusters & { readonly onNote: OnNote },
-  changeover: Changeover,
+  options: FenceOptions,
+  opened: Changeover,
+  onConfirmed: () => void,
 ): Promise<void> {
-  if (await stillResponds(etcd, changeover)) throw new MigrationError(wrongConfirmation);
-  // A server that refuses the call can be Synod, which may have taken over the addresses.
-  await respondingClusters(etcd, true).catch((error: unknown) => {
-    if (!(error instanceof MigrationError)) throw error;
-    onNote(`warning: etcd may still be running: ${error.message}`);
-  });
+  const { synod, onNote } = options;
+  onNote(
+    `Synod is open at revision ${opened.revision}: direct the clients to it, stop etcd for good, and then run \`synod migrate --confirm\`. Leave this command running until then`,
+  );
+  if (opened.loss !== undefined) onNote(`warning: ${opened.loss}`);
+  const watch = new FenceWatch(options, opened);
+  let recordedLoss = opened.loss;
+  let warnedLoss = opened.loss;
+  const isOver = async (): Promise<boolean> => {
+    const { loss, isStopped, isGivenUp } = watch;
+    if (loss !== undefined && loss !== warnedLoss && !isGivenUp) onNote(`warning: ${loss}`);
+    warnedLoss = loss ?? warnedLoss;
+    // Two watches must not overwrite each other's description without end.
+    const seen = { loss: loss === recordedLoss ? undefined : loss, isSourceStopped: isStopped };
+    const { phase } = await record(options, await importStateOf(synod), seen);
+    recordedLoss = loss;
+    return isGivenUp || phase === ChangeoverPhase.CONFIRMED;
+  };
+  await Promise.race([watch.run(), poll(isOver, onNote, synod.signal)]);
+  if (watch.isGivenUp) throw new OtherMove(`${watch.loss ?? ''}. ${givenUp}`);
+  onConfirmed();
+  await checkConfirmation(options, await importStateOf(synod), watch.loss);
 }
 
-/** A member that does not respond may just be restarting, so only the operator can confirm. One that responds proves the operator wrong. */
-export async function confirmStopped(clusters: Clusters, { sourceClusterId }: Changeover): Promise<void> {
-  const ids = await respondingClusters(clusters.etcd, true);
-  if (ids.includes(sourceClusterId))
-    throw new MigrationError('etcd still responds; stop all of its members first');
-  if (ids.length > 0)
+interface Survey {
+  /** The highest revision of the members that respond; undefined if none does. */
+  readonly revision: number | undefined;
+  /** Describes a server that may be a member; undefined if there is none. */
+  readonly doubt: string | undefined;
+  /** Whether the only such servers have addresses that the operator has not named. */
+  readonly isDoubtUnnamed: boolean;
+  readonly hasOtherCluster: boolean;
+}
+
+/** Looks at the addresses that the fence has recorded too, because `--from` may be mistyped or incomplete. */
+async function survey(
+  { servers }: FenceOptions,
+  { sourceClusterId, sourceUrls }: Changeover,
+): Promise<Survey> {
+  const all = [...new Set([...servers.named, ...serversAt(servers, sourceUrls)])];
+  const sightings = await Promise.all(all.map((server) => look(server)));
+  const ofNamed = sightings.slice(0, servers.named.length);
+  const revisions = sightings
+    .filter((seen) => isOfCluster(seen, sourceClusterId))
+    .map(({ revision }) => revision);
+  return {
+    revision: revisions.length === 0 ? undefined : Math.max(...revisions),
+    doubt: sightings.find((seen) => seen.kind === 'listens')?.problem,
+    isDoubtUnnamed: ofNamed.every(({ kind }) => kind !== 'listens'),
+    hasOtherCluster: ofNamed.some(({ kind }) => kind === 'responds'),
+  };
+}
+
+/** @throws MigrationError unless the operator accepts it */
+function checkNoLoss({ acceptsLoss, onNote }: FenceOptions, changeover: Changeover, remedy: string): void {
+  const loss = possibleLoss(changeover);
+  if (loss === undefined) return;
+  if (!acceptsLoss) throw new MigrationError(`${loss}; ${remedy}`);
+  onNote(`warning: ${loss}`);
+}
+
+/**
+ * A command that finds the migration confirmed must not repeat a success that it knows or can see to be false.
+ * @param seenLoss what the watch of this command has found
+ */
+export async function checkConfirmation(
+  options: FenceOptions,
+  state: ApplyResponse,
+  seenLoss?: string,
+): Promise<void> {
+  const found = changeoverOf(state);
+  const { revision, doubt } = await survey(options, found);
+  const known = seenLoss ?? found.loss;
+  const loss = revision === undefined ? known : (lostRevisions(found, revision) ?? known ?? lateStop);
+  const changeover = await record(options, state, { loss });
+  if (revision !== undefined)
+    throw new MigrationError(loss === lateStop ? wrongConfirmation : `${loss ?? ''}; ${wrongConfirmation}`);
+  // A server that refuses the call can be Synod, which may have taken over the addresses.
+  if (doubt !== undefined) options.onNote(`warning: etcd may still be running: ${doubt}`);
+  checkNoLoss(options, changeover, 'with --accept-loss, this command succeeds nevertheless');
+}
+
+async function awaitRecordedStop({ synod }: FenceOptions): Promise<Changeover> {
+  const endMs = performance.now() + recordLimitMs;
+  for (;;) {
+    const changeover = changeoverOf(await importStateOf(synod));
+    const isSettled = changeover.loss !== undefined || possibleLoss(changeover) === undefined;
+    if (isSettled || performance.now() > endMs) return changeover;
+    await sleep(recordPollMs, undefined, { signal: synod.signal });
+  }
+}
+
+/** A member that has left its address may just be restarting, so only the operator can confirm. One that is there proves the operator wrong. */
+export async function confirmStopped(options: FenceOptions, state: ApplyResponse): Promise<void> {
+  const { acceptsLoss } = options;
+  const found = changeoverOf(state);
+  const { revision, doubt, isDoubtUnnamed, hasOtherCluster } = await survey(options, found);
+  if (revision !== undefined) {
+    const { loss } = await record(options, state, {
+      loss: lostRevisions(found, revision),
+      isSourceStopped: false,
+    });
+    const running = 'etcd still responds; stop all of its members first';
+    throw new MigrationError(loss === undefined ? running : `${running}. Note that ${loss}`);
+  }
+  if (doubt !== undefined && !(acceptsLoss && isDoubtUnnamed))
+    throw new MigrationError(
+      `a server accepts connections at an address of etcd, and may be a member that is slow (${doubt}); stop it, or correct the flags for TLS`,
+    );
+  if (hasOtherCluster)
     throw new MigrationError(
       'another cluster responds at --from, so nothing shows that etcd is stopped; name addresses that only etcd has had',
     );
-  await sendStep(clusters, 0, { kind: 'confirm' });
+  const changeover = await awaitRecordedStop(options);
+  const remedy =
+    changeover.loss === undefined
+      ? 'start etcd again, and stop it while `synod migrate --fence` runs. If you know that its alarm was never cleared, add --accept-loss instead'
+      : "copy what you need from etcd's data, and then add --accept-loss";
+  checkNoLoss(options, changeover, remedy);
+  await sendStep(options, 0, { kind: 'confirm', acceptsLoss });
 }

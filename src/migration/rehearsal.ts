@@ -1,4 +1,5 @@
 import { MaintenanceService } from '../../gen/etcdserverpb/rpc.js';
+import type { ApplyResponse } from '../../gen/synod/admin/v1/admin.js';
 import type { EtcdDatabase } from '../etcd-data/database.js';
 import { loadDatabase } from '../etcd-data/load.js';
 import { usableHeapBytes } from '../nodejs/memory.js';
@@ -13,17 +14,10 @@ import { usedBytes } from '../state/quota.js';
 import { checkTwoClusters } from './addresses.js';
 import { foreignAlarm } from './alarm.js';
 import { timeComparison } from './compare.js';
+import { cannotFence, checkSource, locksClientsOut, silentRelay, type FenceOptions } from './conditions.js';
 import { importStateOf } from './copy.js';
 import { MigrationError, type Endpoints } from './endpoints.js';
-import {
-  cannotFence,
-  locksClientsOut,
-  needsCredentials,
-  relayedSource,
-  silentRelay,
-  type FenceOptions,
-} from './fenced.js';
-import { needsFence, otherSource, targetObstacle } from './migration.js';
+import { needsFence, targetObstacle } from './migration.js';
 import { clusterIdOf, grantedSecondsOf, leaseIdsOf } from './reads.js';
 import { withSnapshot } from './source.js';
 
@@ -87,35 +81,29 @@ export async function rehearse(
   scratch: StateFileOptions,
   withFence: boolean,
 ): Promise<Rehearsal> {
-  const { etcd, synod, hasCredentials, onProgress } = options;
+  const { etcd, synod, onProgress } = options;
   await checkTwoClusters(options);
   const startMs = performance.now();
   const { figures, obstacles, notes, hasAuth, times } = await withSnapshot(
     etcd,
     (bytes) => onProgress({ phase: 'downloading', bytes }),
     async (database) => {
-      const state = new KeyValueStateMachine({ sessionParameters: defaultSessionParameters });
-      const converted = await convert(state, database, scratch, etcd.signal);
+      const copy = new KeyValueStateMachine({ sessionParameters: defaultSessionParameters });
+      const converted = await convert(copy, database, scratch, etcd.signal);
       const { isEnabled } = await database.auth();
       const convertMs = Math.round(performance.now() - startMs);
       // A failed conversion leaves only a part of the keys, which cannot divide the reads.
-      const reads = converted.obstacles.length > 0 ? {} : { compareMs: await timeReads(etcd, state) };
+      const reads = converted.obstacles.length > 0 ? {} : { compareMs: await timeReads(etcd, copy) };
       return { ...converted, hasAuth: isEnabled, times: { convertMs, ...reads } };
     },
   );
-  if (withFence && hasAuth && !hasCredentials) obstacles.push(needsCredentials);
-  let ownAlarmId: string | undefined;
+  let state: ApplyResponse | undefined;
   try {
-    const state = await importStateOf(synod);
-    ownAlarmId = state.changeover?.alarmId;
+    state = await importStateOf(synod);
     const obstacle = targetObstacle(state);
     if (obstacle !== undefined) obstacles.push(obstacle);
     if (withFence && !state.canFence) obstacles.push(cannotFence);
     if (state.hasAccessFile && !hasAuth) (withFence ? obstacles : notes).push(locksClientsOut);
-    const wrongSource = withFence
-      ? (otherSource(state, await clusterIdOf(etcd)) ?? (await relayedSource(options, state)))
-      : undefined;
-    if (wrongSource !== undefined) obstacles.push(wrongSource);
     if (withFence) obstacles.push(...state.silentRelays.map(silentRelay));
     else if (state.relays.length > 0) obstacles.push(needsFence);
     const { dbSizeQuota } = await synod.call(MaintenanceService.status, {});
@@ -127,7 +115,12 @@ export async function rehearse(
       obstacles.push(`--endpoints leads to no Synod that can import (${error.message})`);
     else notes.push(`the target was not checked (${error.message})`);
   }
-  const alarm = withFence ? await foreignAlarm(etcd, ownAlarmId) : undefined;
-  if (alarm !== undefined) obstacles.push(alarm);
+  if (withFence) {
+    const findings = await checkSource(options, state, await clusterIdOf(etcd));
+    obstacles.push(...findings.obstacles);
+    notes.push(...findings.warnings);
+    const alarm = await foreignAlarm(etcd, state?.changeover?.alarmId);
+    if (alarm !== undefined) obstacles.push(alarm);
+  }
   return { figures: { ...figures, ...times }, obstacles, notes };
 }

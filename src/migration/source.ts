@@ -93,7 +93,7 @@ export async function currentAuth(etcd: Endpoints, known: Auth): Promise<Auth> {
   );
 }
 
-const watchFrom = (revision: number): WatchRequest => ({
+export const watchFrom = (revision: number): WatchRequest => ({
   requestUnion: {
     $case: 'createRequest',
     value: {

@@ -23,6 +23,7 @@ export async function secureSocket(
   socket: Socket,
   host: string,
   { files, expects, onRefused }: ConnectionTls,
+  protocol: 'h2' | 'http/1.1' = 'h2',
 ): Promise<TLSSocket> {
   // The server can reset the connection while the files are read, and an error without a listener ends the process.
   socket.on('error', () => undefined);
@@ -34,7 +35,7 @@ export async function secureSocket(
     connect({
       socket,
       secureContext: context,
-      ALPNProtocols: ['h2'],
+      ALPNProtocols: [protocol],
       ...(isIP(servername) === 0 && { servername }),
       // `certificateProblem` decides.
       rejectUnauthorized: false,

@@ -138,6 +138,7 @@ export const describeFence = (version: string, program: readonly string[], resto
       const isBack = flags[0] === 'back';
       const side = isBack ? '--to' : '--from';
       const urls = etcd.tlsAddresses.map((address) => `https://${address}`).join();
+      const risk = !isBack && version === '3.4' ? ['--accept-auth-risk'] : [];
       const command = new RunningCommand(
         [
           isBack ? 'migrate-back' : 'migrate',
@@ -148,6 +149,7 @@ export const describeFence = (version: string, program: readonly string[], resto
           '--endpoints',
           synod.addresses.join(),
           ...login,
+          ...risk,
           '--timeout',
           '30s',
           '--json',
@@ -197,6 +199,7 @@ export const describeFence = (version: string, program: readonly string[], resto
       const started = start(['--fence']);
       await started.drive(atPoint, /Synod is open/);
       expect(started.command.exit, started.command.output).to.equal(undefined);
+      await started.command.printed('stderr', /watching the fence/);
       expect(await writable()).to.equal('Synod');
       return started;
     }
@@ -232,9 +235,7 @@ export const describeFence = (version: string, program: readonly string[], resto
       expect(await isHolding()).to.equal(true);
       expect((await run('--confirm', 3)).output).to.include('etcd still responds');
       for (const wrong of [`http://${etcd.tlsAddresses[0]}`, `http://${synod.address}`])
-        expect((await run(`--confirm --from ${wrong}`, 3)).output).to.match(
-          /accepts connections|another cluster/,
-        );
+        expect((await run(`--confirm --from ${wrong}`, 3)).output).to.match(/etcd still responds/);
       await etcd.stop();
       const stoppedMs = performance.now();
       await confirm();
@@ -436,7 +437,7 @@ export const describeFence = (version: string, program: readonly string[], resto
         ['the import was aborted', meddling('before raise', () => run('--abort', 0))],
       ];
       const addUser = meddling('after raise', () => atEtcd(AuthService.userAdd, newUser('late')));
-      if (version !== '3.4') failures.push(['the users of etcd have changed', addUser]);
+      failures.push(['the users of etcd have changed', addUser]);
       for (const [cause, atPoint] of failures) {
         expect((await run('--fence', 3, atPoint)).stdout)
           .to.include(cause)
@@ -458,46 +459,60 @@ export const describeFence = (version: string, program: readonly string[], resto
       const { endedLeaseIds } = JSON.parse((await run('--abort', 0)).stdout) as { endedLeaseIds: string[] };
       expect(endedLeaseIds).to.include('abc').and.not.include(overlooked.lease.toString(16));
 
-      const { command } = await open(version === '3.4' ? addUser : undefined);
+      const { command } = await open();
       await loggedIn(synod.address, 'late');
       await expectNoLoss();
       command.kill('SIGSTOP');
       await disarm();
       expect(await accepts(atEtcd)).to.equal(true);
       command.kill('SIGCONT');
-      await command.printed('stderr', /raised again[^]*Synod lacks its revisions/);
+      await command.printed('stderr', /raised again/);
+      await command.printed('stderr', /Synod lacks its revisions/);
       expect(await writable()).to.equal('Synod');
 
       // The first address leads to Synod by now.
       command.kill('SIGSTOP');
       await disarm();
-      const mixed = start(['--fence', `--from=${relays[0]},https://${etcd.tlsAddresses[0]}`]);
+      const mixed = start([
+        '--fence',
+        '--accept-loss',
+        `--from=${relays[0]},https://${etcd.tlsAddresses[0]}`,
+      ]);
       // `drive` would check the stores while the alarm is still disarmed.
-      for (const point of ['1', '2']) writeFileSync(join(mixed.points, point), '');
-      await mixed.command.printed('stderr', /raised again|not watched/);
+      for (const point of ['1', '2', '3', '4']) writeFileSync(join(mixed.points, point), '');
+      await mixed.command.printed('stderr', /raised again/);
       expect(await writable()).to.equal('Synod');
       mixed.command.kill('SIGKILL');
       command.kill('SIGCONT');
 
       await etcd.stop();
-      await run('--confirm', 0);
+      await run('--confirm', 3);
+      await run('--confirm --accept-loss', 0);
       const { exit, stdout } = await command.exited;
       expect([exit, stdout.includes('etcd has accepted writes')]).to.deep.equal([3, true]);
     });
 
-    it('fails if etcd still responds after a confirmation that named a wrong address', async () => {
+    it('fails if etcd responds again after the confirmation', async () => {
       const { command } = await open();
-      await run(`--confirm --from https://127.0.0.1:${(await freePorts(1))[0]}`, 0);
-      const { exit, stdout } = await command.exited;
-      expect(stdout).to.include('etcd still responds');
-      expect(exit).to.equal(3);
-      for (const flag of ['--confirm', '--fence'])
-        expect((await run(flag, 3)).stdout).to.include('etcd still responds');
+      await run(`--confirm --from https://127.0.0.1:${(await freePorts(1))[0]}`, 3);
+      await etcd.stop();
+      await run('--confirm', 0);
+      expect((await command.exited).exit, command.output).to.equal(0);
+      etcd.start().catch(() => undefined);
+      await until('etcd responds', hangLimitMs, () =>
+        logIn().then(
+          () => true,
+          () => undefined,
+        ),
+      );
       const unverified = start(['--confirm', `--from-ca=${clientTls.cert}`]);
       await unverified.drive();
       expect(unverified.command.output).to.include('etcd may still be running');
+      for (const flag of ['--confirm', '--fence'])
+        expect((await run(flag, 3)).stdout).to.include('etcd still responds');
       await etcd.stop();
-      expect((await run('--confirm', 0)).output).to.not.include('may still be running');
+      expect((await run('--confirm', 3)).stdout).to.include('may have had two holders');
+      expect((await run('--confirm --accept-loss', 0)).output).to.not.include('may still be running');
     });
 
     it('stays closed while a relay that may pass clients on does not respond', async () => {

@@ -23,10 +23,14 @@ function stopAt(name: string): string {
 }
 
 function stepOf(path: unknown, message: Buffer): string | undefined {
+  // A repair of the fence must not wait for a test that has stopped leading the command.
+  if (path === MaintenanceService.alarm.path && passed.has('after finish')) return undefined;
   if (path === MaintenanceService.alarm.path)
     return [undefined, 'raise', 'clear'][AlarmRequest.decode(message).action];
   if (path !== ImportServiceService.apply.path) return undefined;
   const kind = ApplyRequest.decode(message).step?.action?.$case;
+  // The hold reports at any time.
+  if (kind === 'observe') return undefined;
   return passed.has('before fence') && (kind === 'changes' || kind === 'leases') ? `last ${kind}` : kind;
 }
 

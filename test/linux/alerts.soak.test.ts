@@ -165,9 +165,10 @@ describe("The shipped alerts and etcd's, with Prometheus and real causes", funct
     const members = await lab.startCluster(3);
     const [{ command }] = members;
     const cause = async (): Promise<void> => {
-      for (let pause = 0; pause < 10; pause += 1) {
+      for (let pause = 0; pause < 20; pause += 1) {
         command.kill('SIGSTOP');
-        await sleep(450);
+        // Peers measure the round trip at fixed intervals. With a period that divides those, each measurement could miss the pause.
+        await sleep(410);
         command.kill('SIGCONT');
         await sleep(50);
       }

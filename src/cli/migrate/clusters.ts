@@ -1,6 +1,7 @@
 import { InterceptingCall, type Client, type Interceptor } from '@grpc/grpc-js';
 import type { Clusters } from '../../migration/copy.js';
 import { Endpoints, withOwnSignal } from '../../migration/endpoints.js';
+import type { EtcdServer, EtcdServers } from '../../migration/server.js';
 import { realRandom } from '../../nodejs/random.js';
 import { parseAddress } from '../../rpc/address.js';
 import { openEtcdChannel } from '../../rpc/channel.js';
@@ -8,6 +9,7 @@ import { clientFiles, openClientChannel, type ClientCredentials } from '../../rp
 import { passwordLogin } from '../../rpc/login.js';
 import { importKey } from '../../rpc/metadata.js';
 import { errorMessage } from '../../runtime/errors.js';
+import type { ConnectionTls } from '../../tls/connect.js';
 import { clientCredentials, passwordFrom, tlsFiles, type CredentialFlags } from '../credentials.js';
 import { wrongUsage } from '../errors.js';
 import { parseUrl, type Url } from '../etcd/members.js';
@@ -50,25 +52,68 @@ export function urlsOf({ side, urls, ca }: EtcdFlags): Url[] {
   return urls.split(',').map((text) => urlOf(text.trim(), Boolean(ca), `--${side}`));
 }
 
-/** Like etcdctl, these channels send a password without TLS if the URL has none. @throws CommandFailure */
-export async function channelsToEtcd(flags: EtcdFlags): Promise<Client[]> {
+interface EtcdChannel {
+  readonly channel: Client;
+  readonly tls: ConnectionTls | undefined;
+}
+
+/** As etcdctl does, a channel sends a password without TLS if its URL has none, but only if the operator has named such a URL. @throws CommandFailure */
+async function etcdConnector(flags: EtcdFlags): Promise<(url: Url) => EtcdChannel> {
   const { side, ca, cert, key, user, passwordFile } = flags;
   const flag = `--${side}`;
   if (ca === undefined && (cert ?? key) !== undefined)
     throw wrongUsage(`${flag}-cert and ${flag}-key require ${flag}-ca`);
-  const tls = await tlsFiles({ ...(ca && { ca }), ...(cert && { cert }), ...(key && { key }) });
+  const files = await tlsFiles({ ...(ca && { ca }), ...(cert && { cert }), ...(key && { key }) });
   const variable = `SYNOD_${side.toUpperCase()}_PASSWORD`;
   const password = user === undefined ? '' : passwordFrom(passwordFile, `${flag}-password-file`, variable);
-  return urlsOf(flags).map(({ address, hasTls }) => {
-    const login = user === undefined ? [] : [passwordLogin(() => channel, user, password)];
-    const files = hasTls && tls ? clientFiles(tls) : undefined;
-    const channel: Client = openEtcdChannel(
-      parseAddress(address),
-      login,
-      files && { files, expects: 'host' },
-    );
-    return channel;
-  });
+  const allowsPlainLogin = urlsOf(flags).some(({ hasTls }) => !hasTls);
+  return ({ address, hasTls }) => {
+    const tls: ConnectionTls | undefined = hasTls && files ? { files: clientFiles(files), expects: 'host' } : undefined;
+    const logsIn = user !== undefined && (tls !== undefined || allowsPlainLogin);
+    const login = logsIn ? [passwordLogin(() => channel, user, password)] : [];
+    const channel: Client = openEtcdChannel(parseAddress(address), login, tls);
+    return { channel, tls };
+  };
+}
+
+/** @throws CommandFailure */
+export async function channelsToEtcd(flags: EtcdFlags): Promise<Client[]> {
+  const connect = await etcdConnector(flags);
+  return urlsOf(flags).map((url) => connect(url).channel);
+}
+
+function parsedUrl(text: string): Url | undefined {
+  try {
+    return parseUrl(text);
+  } catch {
+    return undefined;
+  }
+}
+
+/** Opens one channel for each URL that is used. */
+function etcdServers(
+  named: readonly Url[],
+  connect: (url: Url) => EtcdChannel,
+  endpointsOf: (name: string, channels: readonly Client[]) => Endpoints,
+): { etcd: Endpoints; servers: EtcdServers } {
+  const opened = new Map<string, EtcdServer & EtcdChannel>();
+  const serverOf = (url: Url): EtcdServer & EtcdChannel => {
+    const id = `${url.hasTls} ${url.address}`;
+    const known = opened.get(id);
+    if (known !== undefined) return known;
+    const { channel, tls } = connect(url);
+    const calls = endpointsOf(`etcd at ${url.address}`, [channel]);
+    const server = { url: url.text, address: parseAddress(url.address), tls, calls, channel };
+    opened.set(id, server);
+    return server;
+  };
+  const at = (text: string): EtcdServer | undefined => {
+    const url = parsedUrl(text);
+    return url && serverOf(url);
+  };
+  const servers = [...new Set(named.map(serverOf))];
+  const channels = servers.map(({ channel }) => channel);
+  return { etcd: endpointsOf('etcd', channels), servers: { named: servers, at } };
 }
 
 /** @param run the id of the import, which lets these channels read the closed store */
@@ -84,6 +129,7 @@ function channelsToSynod(flags: SynodFlags, credentials: ClientCredentials, run:
 }
 
 export interface Connected extends Clusters {
+  readonly servers: EtcdServers;
   readonly credentials: ClientCredentials;
   readonly alarmId: string;
   readonly onNote: (text: string) => void;
@@ -100,15 +146,19 @@ export async function withClusters<Value>(
   // etcd shows this id to every client, so it must reveal nothing of the run.
   const alarmId = String(BigInt(`0x1${realRandom.hex(14)}`));
   const credentials = await clientCredentials(flags);
-  const toEtcd = await channelsToEtcd(etcdFlags);
-  const toSynod = channelsToSynod(flags, credentials, run);
+  const connect = await etcdConnector(etcdFlags);
+  const channels = new Set<Client>();
   try {
     return await withOwnSignal(terminal.interrupted, (signal) => {
-      const etcd = new Endpoints('etcd', toEtcd, flags.timeout, signal);
-      const synod = new Endpoints('Synod', toSynod, flags.timeout, signal);
-      return use({ etcd, synod, run, credentials, alarmId, onNote: (text) => terminal.note(text) });
+      const endpointsOf = (name: string, own: readonly Client[]): Endpoints => {
+        for (const channel of own) channels.add(channel);
+        return new Endpoints(name, own, flags.timeout, signal);
+      };
+      const { etcd, servers } = etcdServers(urlsOf(etcdFlags), connect, endpointsOf);
+      const synod = endpointsOf('Synod', channelsToSynod(flags, credentials, run));
+      return use({ etcd, servers, synod, run, credentials, alarmId, onNote: (text) => terminal.note(text) });
     });
   } finally {
-    for (const channel of [...toEtcd, ...toSynod]) channel.close();
+    for (const channel of channels) channel.close();
   }
 }

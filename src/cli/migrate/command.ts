@@ -2,17 +2,17 @@ import { existsSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import type { MigrationOptions, MigrationProgress } from '../../migration/copy.js';
 import { MigrationError } from '../../migration/endpoints.js';
-import { FencedMigration, type FenceOptions, type Standing } from '../../migration/fenced.js';
+import type { FenceOptions } from '../../migration/conditions.js';
+import { FencedMigration, type Standing } from '../../migration/fenced.js';
 import { Migration } from '../../migration/migration.js';
 import { rehearse } from '../../migration/rehearsal.js';
 import { Trial } from '../../migration/trial.js';
-import { parseAddress } from '../../rpc/address.js';
 import { withScratchState } from '../../server/scratch-state.js';
 import { exitCodes, wrongUsage, type ExitCode } from '../errors.js';
 import { formatSize } from '../format.js';
 import { printFields } from '../snapshot/commands.js';
 import type { Terminal } from '../terminal.js';
-import { urlsOf, withClusters, type EtcdFlags, type SynodFlags } from './clusters.js';
+import { withClusters, type EtcdFlags, type SynodFlags } from './clusters.js';
 import { failureOf, printRehearsal } from './output.js';
 
 interface MigrateFlags extends SynodFlags {
@@ -28,6 +28,8 @@ interface MigrateFlags extends SynodFlags {
   readonly fence?: boolean;
   readonly abort?: boolean;
   readonly confirm?: boolean;
+  readonly acceptLoss?: boolean;
+  readonly acceptAuthRisk?: boolean;
   readonly dryRun?: boolean;
   readonly changeoverFile?: string;
   readonly json?: boolean;
@@ -171,7 +173,8 @@ export function migrateCommand(flags: MigrateFlags, terminal: Terminal): Promise
   return withClusters(flags, etcdFlagsOf(flags), terminal, ({ credentials, ...clusters }) => {
     const options: FenceOptions = {
       ...clusters,
-      etcdAddresses: urlsOf(etcdFlagsOf(flags)).map(({ address }) => parseAddress(address)),
+      acceptsLoss: flags.acceptLoss === true,
+      acceptsAuthRisk: flags.acceptAuthRisk === true,
       hasCredentials: (credentials.user ?? credentials.token ?? credentials.tls?.cert) !== undefined,
       isEtcdStricter: flags.fromCert !== undefined && credentials.tls?.cert === undefined,
       isChangeoverDue,

@@ -38,6 +38,8 @@ export const migrateDefinition = (): CommandDefinition => ({
     new Option('--confirm', 'confirm that etcd is stopped for good, so that its leases can expire').conflicts(
       [...otherActions, 'abort'],
     ),
+    new Option('--accept-loss', 'go on although the fence has lapsed, or something cannot be checked'),
+    new Option('--accept-auth-risk', 'fence an etcd before 3.5.36, which then lets any user become root'),
     new Option('--dry-run', 'report size, time and obstacles, and change nothing'),
     fileOption(
       '--changeover-file',

@@ -1,0 +1,152 @@
+// What must hold before etcd is fenced. A dry run and a move use the same checks, so that they cannot disagree.
+
+import type { ApplyResponse, RelayRoute } from '../../gen/synod/admin/v1/admin.js';
+import { formatAddress } from '../rpc/address.js';
+import { isRelay } from '../rpc/relay-probe.js';
+import type { MigrationOptions } from './copy.js';
+import { findMembers, type FoundMember } from './members.js';
+import { otherSource } from './migration.js';
+import { look, serversAt, type EtcdServers } from './server.js';
+import { dropsAuthChecks, isAuthEnabled, isNearQuota, quotaBytesOf, yieldsToNoSpace } from './weak-fences.js';
+
+export interface FenceOptions extends MigrationOptions {
+  readonly servers: EtcdServers;
+  /** The member id that this attempt invents for its alarm. */
+  readonly alarmId: string;
+  /** Whether the calls to Synod identify a user. */
+  readonly hasCredentials: boolean;
+  /** Goes on although the fence has lapsed, or although an address cannot be checked. */
+  readonly acceptsLoss: boolean;
+  /** Fences an etcd that then lets any user change users and roles. */
+  readonly acceptsAuthRisk: boolean;
+  readonly onNote: (text: string) => void;
+}
+
+export interface Findings {
+  readonly obstacles: string[];
+  readonly warnings: string[];
+}
+
+export const silentRelay = (id: number): string =>
+  `replica ${id} of Synod may relay clients to etcd, and does not respond; start it, or stop it for good and remove it`;
+
+export const cannotFence = 'a fence and an abort need state version 16; upgrade all replicas of Synod';
+
+export const needsCredentials =
+  "etcd's authentication will apply in Synod once it opens; give --user or --cert of a user with the role root";
+
+export const locksClientsOut =
+  "Synod's access file would lock out etcd's clients, which need no user now; restart Synod without --access";
+
+const forgetsLosses =
+  'before state version 17, Synod records neither the members of etcd nor a lapse of the fence; upgrade all replicas of Synod';
+
+function addUnchecked(findings: Findings, { acceptsLoss }: FenceOptions, problem: string): void {
+  if (acceptsLoss) findings.warnings.push(problem);
+  else findings.obstacles.push(`${problem}, or give --accept-loss to move without that check`);
+}
+
+/** A relay would hold the calls of the command during the pause. */
+async function relayedSource(
+  { etcd, servers }: FenceOptions,
+  { relays }: ApplyResponse,
+): Promise<string | undefined> {
+  if (relays.length === 0) return undefined;
+  const addresses = servers.named.map(({ address }) => address);
+  const found = await Promise.all(addresses.map((one) => isRelay(one, etcd.timeoutMs, etcd.signal)));
+  etcd.signal.throwIfAborted();
+  const address = addresses.find((_, index) => found[index]);
+  return address && `${formatAddress(address)} is a relay of Synod; give etcd's own addresses in --from`;
+}
+
+async function clusterBehind(servers: EtcdServers, { urls }: RelayRoute): Promise<string | undefined> {
+  const sightings = await Promise.all(serversAt(servers, urls).map((server) => look(server)));
+  return sightings.find((seen) => seen.kind === 'responds')?.clusterId;
+}
+
+/** The clients of a relay to another etcd would find none of their keys after the changeover. */
+async function checkRelay(
+  findings: Findings,
+  options: FenceOptions,
+  source: { readonly clusterId: string; readonly members: readonly FoundMember[] },
+  route: RelayRoute,
+): Promise<void> {
+  const relay = `the relay of replica ${route.replicaId} leads to ${route.target}`;
+  const clusterId = await clusterBehind(options.servers, route);
+  if (clusterId === source.clusterId) return;
+  if (clusterId !== undefined) {
+    findings.obstacles.push(`${relay}, which is not the cluster in --from; correct --relay-to or --from`);
+    return;
+  }
+  // The target can be a member that is down.
+  const known = source.members.map(({ server }) => formatAddress(server.address));
+  const meant = [
+    route.target,
+    ...serversAt(options.servers, route.urls).map(({ address }) => formatAddress(address)),
+  ];
+  if (meant.some((address) => known.includes(address))) return;
+  addUnchecked(
+    findings,
+    options,
+    `${relay}, but no etcd responds at ${route.urls.join(' or ')}; correct --relay-to`,
+  );
+}
+
+async function checkQuota(findings: Findings, { server, response }: FoundMember): Promise<void> {
+  if (response === undefined || !yieldsToNoSpace(response.status)) return;
+  const { version, dbSize } = response.status;
+  const risk = `in etcd ${version} the alarm NOSPACE ends the fence`;
+  const quotaBytes = await quotaBytesOf(server);
+  if (quotaBytes === undefined)
+    findings.warnings.push(
+      `${server.calls.name} serves no /metrics, so its quota is unknown; make sure that its ${dbSize} bytes are far below it, because ${risk}`,
+    );
+  else if (isNearQuota(Number(dbSize), quotaBytes))
+    findings.obstacles.push(
+      `${server.calls.name} has ${dbSize} bytes, which is near its quota of ${quotaBytes}, and ${risk}; compact and defragment it, raise --quota-backend-bytes, or upgrade etcd to 3.6`,
+    );
+}
+
+async function checkAuth(
+  findings: Findings,
+  options: FenceOptions,
+  members: readonly FoundMember[],
+): Promise<void> {
+  if (!(await isAuthEnabled(options.etcd))) return;
+  if (!options.hasCredentials) findings.obstacles.push(needsCredentials);
+  const weak = members.find(({ response }) => response !== undefined && dropsAuthChecks(response.status));
+  if (weak?.response === undefined) return;
+  const risk = `under the fence, etcd ${weak.response.status.version} lets any user change users and roles, and so become root`;
+  if (options.acceptsAuthRisk) findings.warnings.push(`${risk}; stop etcd soon after the changeover`);
+  else findings.obstacles.push(`${risk}; upgrade etcd to 3.5.36 or later, or give --accept-auth-risk`);
+}
+
+/**
+ * Checks etcd and the addresses that lead to it. Changes neither cluster.
+ * @param state undefined if Synod cannot be asked
+ */
+export async function checkSource(
+  options: FenceOptions,
+  state: ApplyResponse | undefined,
+  clusterId: string,
+): Promise<Findings & { readonly members: readonly FoundMember[] }> {
+  const findings: Findings = { obstacles: [], warnings: [] };
+  const wrongSource = state && (otherSource(state, clusterId) ?? (await relayedSource(options, state)));
+  if (wrongSource !== undefined) findings.obstacles.push(wrongSource);
+  if (state?.canFence === true && !state.canWatch) findings.warnings.push(forgetsLosses);
+  const { found: members, unchecked } = await findMembers(options.etcd, options.servers, clusterId);
+  await checkAuth(findings, options, members);
+  if (unchecked !== undefined)
+    addUnchecked(
+      findings,
+      options,
+      `these members of etcd do not respond, so their stop could not be confirmed: ${unchecked}; name each member in --from, also one that is down`,
+    );
+  await Promise.all([
+    ...members.map((member) => checkQuota(findings, member)),
+    ...(state?.relayRoutes ?? []).map((route) =>
+      checkRelay(findings, options, { clusterId, members }, route),
+    ),
+  ]);
+  return { ...findings, members };
+}

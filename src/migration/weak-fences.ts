@@ -1,0 +1,79 @@
+// Older releases of etcd have holes in the alarm that is the fence. docs/reference/fence.md has the table.
+
+import { once } from 'node:events';
+import { get, type IncomingMessage } from 'node:http';
+import { connect } from 'node:net';
+import { AuthService, type StatusResponse } from '../../gen/etcdserverpb/rpc.js';
+import { secureSocket } from '../tls/connect.js';
+import { MigrationError, type Endpoints } from './endpoints.js';
+import type { EtcdServer } from './server.js';
+import { hasAuth } from './source.js';
+
+type Versioned = Pick<StatusResponse, 'version'>;
+
+/** A version that cannot be read counts as an old one. */
+function isBefore({ version }: Versioned, fixed: string): boolean {
+  const [number] = /^\d+\.\d+\.\d+/.exec(version) ?? ['0'];
+  return number.localeCompare(fixed, 'en', { numeric: true }) < 0;
+}
+
+/** Whether any user can change users and roles while the alarm is raised. */
+export const dropsAuthChecks = (status: Versioned): boolean => isBefore(status, '3.5.36');
+
+/** Whether raising or clearing the alarm NOSPACE ends the effect of the fence, which stays in the list of alarms. */
+export const yieldsToNoSpace = (status: Versioned): boolean => isBefore(status, '3.6.0');
+
+/** etcd 3.4 can have users without authentication, which only a login shows. */
+export async function isAuthEnabled(etcd: Endpoints): Promise<boolean> {
+  if (!(await hasAuth(etcd))) return false;
+  try {
+    await etcd.call(AuthService.authenticate, { name: '', password: '' });
+    return true;
+  } catch (error) {
+    if (!(error instanceof MigrationError)) throw error;
+    return !error.message.includes('authentication is not enabled');
+  }
+}
+
+/** etcd's metrics take about 200 kB. */
+const metricsLimitBytes = 8 * 2 ** 20;
+
+async function quotaIn(metrics: IncomingMessage): Promise<number | undefined> {
+  let text = '';
+  for await (const chunk of metrics) {
+    text += String(chunk);
+    if (text.length > metricsLimitBytes) return undefined;
+  }
+  const quotaBytes = Number(/^etcd_server_quota_backend_bytes (\S+)$/m.exec(text)?.[1]);
+  return Number.isFinite(quotaBytes) ? quotaBytes : undefined;
+}
+
+/** Before etcd 3.6, only the metrics have the quota. Returns undefined if the client port does not serve them, and 0 or less without a quota. */
+export async function quotaBytesOf({ address, tls, calls }: EtcdServer): Promise<number | undefined> {
+  const host = address.kind === 'tcp' ? address.host : 'localhost';
+  const socket = connect({ ...address, signal: calls.signal });
+  const timer = setTimeout(() => socket.destroy(new Error('no response in time')), calls.timeoutMs);
+  try {
+    await once(socket, 'connect');
+    const connection = tls === undefined ? socket : await secureSocket(socket, host, tls, 'http/1.1');
+    const metrics = await new Promise<IncomingMessage>((resolve, reject) => {
+      get({ host, path: '/metrics', createConnection: () => connection }, resolve).on('error', reject);
+    });
+    return await quotaIn(metrics);
+  } catch {
+    calls.signal.throwIfAborted();
+    return undefined;
+  } finally {
+    clearTimeout(timer);
+    socket.destroy();
+  }
+}
+
+/**
+ * etcd raises NOSPACE for a request that would exceed the quota, also if it would reject that request. The margin has room for one of the
+ * 2 MiB that it receives by default, and in a usual quota for the largest that `--max-request-bytes` may allow.
+ */
+export function isNearQuota(sizeBytes: number, quotaBytes: number): boolean {
+  const marginBytes = Math.min(Math.max(quotaBytes / 10, 3 * 2 ** 20), 64 * 2 ** 20);
+  return quotaBytes > 0 && sizeBytes + marginBytes >= quotaBytes;
+}
