@@ -271,7 +271,7 @@ export class KeyValueFrontend implements Frontend {
     if (session === undefined) return this.#serverSession.write(write, signal, outcomeWaitMs);
     const outside = sessionProblem(session, this.#options.parameters.sequenceWindow);
     if (outside !== undefined) throw invalidArgument('SEQUENCE_OUTSIDE_WINDOW', outside);
-    return this.#log.propose(encodeWriteCommand(write, session), signal);
+    return this.#log.propose(encodeWriteCommand(write, session), signal, outcomeWaitMs);
   }
 
   /** @throws CallError if copies of the write would run */

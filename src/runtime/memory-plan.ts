@@ -65,6 +65,8 @@ const everyReplica = {
   /** Requests in the request queue, as they were received. */
   waitingRequests: { size: 32, most: 64, floor: 8 },
   waitingRenewals: { size: 4, most: 16, floor: 2 },
+  /** The pending removals of the keys of failed calls of locks. */
+  lockCleanup: { size: 4, most: 16, floor: 2 },
   /** Writes that wait for the write rate of a prefix. This leaves room for other writes among the long requests of a connection. */
   throttledWrites: fixed(8),
   /** Requests that wait for a leader. Renewals have a further quarter of this. */

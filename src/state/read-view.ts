@@ -76,6 +76,7 @@ export interface ViewSource {
     | 'defersDeletions'
     | 'erasesMovedKeys'
     | 'hasChangeovers'
+    | 'rewritesClaims'
     | 'watchesFences'
   >;
 }
@@ -134,6 +135,11 @@ export class ReadView {
 
   get hasChangeovers(): boolean {
     return this.source.version?.hasChangeovers === true;
+  }
+
+  /** See `StateVersion`. */
+  get rewritesClaims(): boolean {
+    return this.source.version?.rewritesClaims === true;
   }
 
   /** The current one, because it has no history. */

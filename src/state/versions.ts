@@ -73,6 +73,8 @@ export interface StateVersion {
   readonly hasChangeovers: boolean;
   /** A changeover records the members of its source, the targets of the relays, and whether the fence has held; see changeover.ts. */
   readonly watchesFences: boolean;
+  /** Every member writes the key of a lock again before it relies on it, and a full quota admits that; see claim-rewrite.ts. */
+  readonly rewritesClaims: boolean;
   /** A replica writes the snapshot format of the active version, so that replicas that are not upgraded yet can read it. */
   readonly snapshotFormat: number;
   /** Length of the digest. A version can only append fields; see `digestOf`. */
@@ -119,6 +121,7 @@ const initial: StateVersion = {
   reportsVotes: false,
   hasChangeovers: false,
   watchesFences: false,
+  rewritesClaims: false,
   snapshotFormat: 1,
   digestBytes: 48,
 };
@@ -226,6 +229,7 @@ const withWatchedFences: StateVersion = {
   ...withQuotaHeadroom,
   number: 17,
   watchesFences: true,
+  rewritesClaims: true,
 };
 
 const all = [

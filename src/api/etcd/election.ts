@@ -22,7 +22,8 @@ import { requestErrors, toEtcdError } from './errors.js';
 import { Headers } from './header.js';
 import type { EtcdBackend } from './kv.js';
 import type { LeaseApi } from './lease.js';
-import { keysOfLock, lockError, type ClaimKey, type LockQueue } from './lock-queue.js';
+import type { ClaimKey } from './lock-keys.js';
+import { keysOfLock, lockError, type LockQueue } from './lock-queue.js';
 import { leaseOrNew } from './lock.js';
 import { keyValueOf } from './range.js';
 import { nearestExact } from './transaction-wire.js';
@@ -106,20 +107,23 @@ export class ElectionApi {
       if (versions.length === 0) await this.queue.keys.feed.nextChange([range], revision, signal);
       // Versions that are dropped while the client is slow are listed again.
       const hold = this.backend.view().waitingResponses?.add({ versions }, () => versions.splice(0), signal);
-      for (const version of versions) {
-        // The rights of the client can have changed.
-        rightsOf(call)?.checkWatching(range);
-        try {
-          yield this.#responseOf(version, revisionOf(version));
-        } catch (error) {
-          if (!(error instanceof ReadExpired) || version === versions[0]) throw error;
-          // The value was deleted while the client took the earlier ones, so the remaining versions are listed again.
-          break;
+      try {
+        for (const version of versions) {
+          // The rights of the client can have changed.
+          rightsOf(call)?.checkWatching(range);
+          try {
+            yield this.#responseOf(version, revisionOf(version));
+          } catch (error) {
+            if (!(error instanceof ReadExpired) || version === versions[0]) throw error;
+            // The value was deleted while the client took the earlier ones, so the remaining versions are listed again.
+            break;
+          }
+          last = version;
+          hold?.onProgress();
         }
-        last = version;
-        hold?.onProgress();
+      } finally {
+        hold?.release();
       }
-      hold?.release();
     }
   }
 

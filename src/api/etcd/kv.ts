@@ -294,7 +294,7 @@ export class KeyValueApi {
     const reveals = request === undefined ? noRanges : revealedKeys(request);
     const respond = (outcome: Outcome, signal?: CancelSignal): Encoded | Promise<Encoded> => {
       const header = this.#headers.encodedAt(outcome.revision);
-      const ofPuts = request === undefined ? encodeReplyOfPuts(transaction, header, outcome) : undefined;
+      const ofPuts = reveals.length === 0 ? encodeReplyOfPuts(transaction, header, outcome) : undefined;
       if (ofPuts !== undefined) return ofPuts;
       if (isLoneDeletion(transaction) && reveals.length === 0) return encodeReplyOfDeletion(header, outcome);
       if (readsRanges(transaction))

@@ -8,6 +8,7 @@ import { LockService as lockService } from '../../../gen/v3lockpb/v3lock.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import { Cancellation } from '../../runtime/cancellation.js';
 import type { Clock } from '../../runtime/clock.js';
+import { ampleMemory } from '../../runtime/memory-plan.js';
 import type { Random } from '../../runtime/random.js';
 import { defaultRequestLimits } from '../../state/limits.js';
 import type { Transaction } from '../../state/mvcc/transaction.js';
@@ -27,6 +28,7 @@ import { ElectionApi } from './election.js';
 import { toEtcdError, toLockError } from './errors.js';
 import type { KeyValueApi } from './kv.js';
 import type { LeaseApi } from './lease.js';
+import { LockCleanup } from './lock-cleanup.js';
 import type { LockKeys } from './lock-keys.js';
 import { LockQueue } from './lock-queue.js';
 import { LockApi } from './lock.js';
@@ -161,7 +163,9 @@ function lockMethods(
   traits: Traits,
   clock: Clock,
 ): Method[] {
-  const queue = new LockQueue(lockKeys, clock);
+  const closing = replica.group?.options.closing ?? new Cancellation();
+  const cleanupBytes = (replica.memoryPlan ?? ampleMemory).bytesFor('lockCleanup');
+  const queue = new LockQueue(lockKeys, new LockCleanup(clock, closing, cleanupBytes));
   const locks = new LockApi(replica, queue, leases);
   const elections = new ElectionApi(replica, queue, leases);
   const closure = new Closure(replica, isClosedTo);

@@ -1,18 +1,51 @@
-import { KVService as service, type TxnRequest } from '../../../gen/etcdserverpb/rpc.js';
+import { KVService as service, type TxnRequest, type TxnResponse } from '../../../gen/etcdserverpb/rpc.js';
+import { KVServiceService as sessionService } from '../../../gen/synod/kv/v1/kv.js';
+import type { Group } from '../../../gen/synod/shard/v1/state.js';
+import { CallError } from '../../rpc/call-error.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import { TimeSlices } from '../../runtime/time-slices.js';
 import type { KeyRange } from '../../state/mvcc/key-range.js';
+import { clientId, type ClientId, type Session } from '../../state/operation.js';
+import { mapOf } from '../../state/shards/map-versions.js';
+import { groupOf } from '../../state/shards/map.js';
+import { stateVersionOf } from '../../state/versions.js';
 import { GroupUnavailable } from '../call/errors.js';
 import type { Detour, TaskRunner } from '../call/task.js';
-import { LockKeys, type Changed } from '../etcd/lock-keys.js';
+import { LockKeys, requestOf, type Changed, type Recording } from '../etcd/lock-keys.js';
+import { LockSession, lockSessionUser } from '../etcd/lock-session.js';
 import { requestFor } from '../etcd/range.js';
 import type { Visit } from '../etcd/shared-scans.js';
 import type { WatchFeed } from '../etcd/watch-feed.js';
+import type { Stub } from '../table.js';
+import { NotHere, SessionElsewhere } from './placement.js';
 import type { GroupQueries } from './queries.js';
 import { SpreadRange } from './spread-range.js';
 
+/** A write whose conditions contradict each other. The etcd API would not log an empty transaction. */
+const emptyWrite = requestOf({ key: '\0', createRevision: 0, modRevision: 1 });
+
+const changedIn = ({ header, succeeded }: TxnResponse): Changed => ({
+  revision: Number(header?.revision ?? 0),
+  succeeded,
+});
+
+/** The session has recorded this refusal, so it has taken the sequence of its write (S11). */
+const isRecordedNotHere = (error: unknown): boolean =>
+  error instanceof CallError && error.reason === 'NOT_HERE';
+
+/** What this replica keeps of another group. */
+interface OtherGroup {
+  readonly session: LockSession;
+  /** The last answer to whether its state version has `rewritesClaims`. Only the first one is waited for. */
+  rewritesClaims: Promise<boolean>;
+  isAsked: boolean;
+}
+
 /** The keys of locks and elections, in whichever group they are. A call waits at the replica that has received it. */
 export class SpreadLockKeys extends LockKeys {
+  /** By cluster id. */
+  readonly #others = new Map<string, OtherGroup>();
+
   constructor(
     private readonly queries: GroupQueries,
     tasks: TaskRunner,
@@ -21,14 +54,102 @@ export class SpreadLockKeys extends LockKeys {
     super(tasks, feed);
   }
 
-  protected override detourOf(request: TxnRequest): Detour<Changed> {
+  /** Each group has its own state version, and the members of any group grant locks. */
+  override async allRewriteClaims(): Promise<boolean> {
+    const { local } = this.queries;
+    const isLocallyTrue = await super.allRewriteClaims();
+    if (!isLocallyTrue || !local.hasLanes) return isLocallyTrue;
+    const { groups } = mapOf(local.sharding);
+    const others = groups.filter(
+      ({ number, peerAddresses }) => number !== local.number && peerAddresses.length > 0,
+    );
+    const answers = await Promise.all(others.map((group) => this.#rewritesClaims(group)));
+    return answers.every(Boolean);
+  }
+
+  protected override detourOf(request: TxnRequest, recording: Recording | undefined): Detour<Changed> {
     const { router } = this.queries;
-    const there = async (group: number): Promise<Changed> => {
-      const { header, succeeded } = await router.call(group, service.txn, request);
-      return { revision: Number(header?.revision ?? 0), succeeded };
-    };
+    const there = async (group: number): Promise<Changed> =>
+      recording === undefined
+        ? changedIn(await router.call(group, service.txn, request))
+        : this.#changeRecorded(group, request, recording);
     return (refusal, { task, call }) =>
       router.follow(refusal, { here: () => this.tasks.run(task, call), there }, call.signal);
+  }
+
+  async #changeRecorded(number: number, request: TxnRequest, recording: Recording): Promise<Changed> {
+    const { local } = this.queries;
+    const group = groupOf(mapOf(local.sharding), number);
+    if (group === undefined) throw new GroupUnavailable('this replica has no current map');
+    const { clusterId } = group;
+    const send = async (session: Session): Promise<Changed> =>
+      changedIn(await this.#call(clusterId, service.txn, request, session));
+    try {
+      return await this.#otherGroup(clusterId).session.write({ ...recording, send, repeat: send });
+    } catch (error) {
+      // The next attempt looks for the owner again, and has another sequence.
+      const isElsewhere = isRecordedNotHere(error) || error instanceof GroupUnavailable;
+      throw isElsewhere ? new NotHere(local.number) : error;
+    }
+  }
+
+  async #rewritesClaims({ clusterId }: Group): Promise<boolean> {
+    const other = this.#otherGroup(clusterId);
+    if (await other.rewritesClaims) return true;
+    if (other.isAsked) return false;
+    other.isAsked = true;
+    void this.#askVersion(clusterId).then((answer) => {
+      other.rewritesClaims = Promise.resolve(answer);
+      other.isAsked = false;
+    });
+    return false;
+  }
+
+  #askVersion(clusterId: string): Promise<boolean> {
+    return this.#call(clusterId, sessionService.describe, { wantsHistoryId: false }).then(
+      ({ stateVersion }) => stateVersionOf(stateVersion).rewritesClaims,
+      () => false,
+    );
+  }
+
+  #otherGroup(clusterId: string): OtherGroup {
+    const known = this.#others.get(clusterId);
+    if (known !== undefined) return known;
+    const open = async (): Promise<ClientId> =>
+      clientId((await this.#call(clusterId, sessionService.openSession, {})).clientId);
+    const writeNothing = (session: Session): Promise<unknown> =>
+      this.#call(clusterId, service.txn, emptyWrite, session).catch((error: unknown) => {
+        if (!isRecordedNotHere(error)) throw error;
+      });
+    const session = new LockSession({ open, writeNothing });
+    const other = { session, rewritesClaims: this.#askVersion(clusterId), isAsked: false };
+    this.#others.set(clusterId, other);
+    return other;
+  }
+
+  /** Calls one group, and no other. @throws CallError */
+  async #call<Request, Response>(
+    clusterId: string,
+    stub: Stub<Request, Response>,
+    request: Request,
+    session?: Session,
+  ): Promise<Response> {
+    const { local, router } = this.queries;
+    const group = mapOf(local.sharding).groups.find((other) => other.clusterId === clusterId);
+    if (group === undefined) throw new SessionElsewhere(clusterId);
+    const outgoing = {
+      path: stub.path,
+      request: stub.requestSerialize(request),
+      session: session && `${session.clientId} ${session.sequence} ${session.acknowledgedThrough}`,
+      // A write takes turns with those of other clients. It may use the session of any owner.
+      user: session === undefined ? lockSessionUser : undefined,
+      isRelayed: true,
+    };
+    try {
+      return stub.responseDeserialize(await router.links.call(group, outgoing));
+    } catch (error) {
+      throw error instanceof NotHere ? new GroupUnavailable(`group ${group.number} is unavailable`) : error;
+    }
   }
 
   /** Waits for groups that are down. */

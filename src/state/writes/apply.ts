@@ -30,6 +30,7 @@ import { notHere, acceptsKey, acceptsOperation, readsLostHistory, footprintOf } 
 import { borderLimitBytes } from '../shards/spans.js';
 import type { State } from '../state.js';
 import { noSpace } from '../versioned-texts.js';
+import { isFreeRewrite } from './claim-rewrite.js';
 import { textsOf, type Write } from './entry.js';
 import {
   noIdentity,
@@ -163,7 +164,8 @@ function* runOnStore(
   const early = denial ?? runOverGroups(state, operation, store);
   if (early !== undefined) return early;
   const quotaCheck = quotaCheckOf(state);
-  const outcome = yield* runOperation(store, operation, state.admits, budget, quotaCheck);
+  const admits = version.rewritesClaims && isFreeRewrite(store, operation) ? undefined : state.admits;
+  const outcome = yield* runOperation(store, operation, admits, budget, quotaCheck);
   if (operation.kind === 'compact' && version.dropsLargeCompactedRevisions && sharding === undefined)
     store.dropLargeCompactedRevision();
   return quotaCheck?.refusal ?? { kind: 'stored', outcome };

@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { internalCall } from '../../../src/api/call/call.js';
 import type { TaskRunner } from '../../../src/api/call/task.js';
+import { LockCleanup } from '../../../src/api/etcd/lock-cleanup.js';
 import { LockKeys } from '../../../src/api/etcd/lock-keys.js';
 import { LockQueue } from '../../../src/api/etcd/lock-queue.js';
 import type { WatchFeed } from '../../../src/api/etcd/watch-feed.js';
@@ -28,7 +29,7 @@ describe('many callers that wait for one lock', () => {
     const tasks = { replica: { view: () => new ReadView(pair.state, instantClock) } };
     const keys = new LockKeys(tasks as unknown as TaskRunner, feed as unknown as WatchFeed);
     keys.change = ({ key }) => Promise.resolve({ revision: revisions.get(key)!, succeeded: true });
-    const queue = new LockQueue(keys, instantClock);
+    const queue = new LockQueue(keys, new LockCleanup(instantClock, new Cancellation(), 0));
     const rows = countRows(pair, 'k');
 
     const [first] = leases.map((lease) =>

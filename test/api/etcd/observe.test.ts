@@ -18,7 +18,7 @@ describe('an observer of an election', () => {
       run: () => Promise.resolve(),
       replica: { view: () => new ReadView(pair.state, instantClock) },
     };
-    const queue = new LockQueue(new LockKeys(tasks as never, undefined as never), instantClock);
+    const queue = new LockQueue(new LockKeys(tasks as never, undefined as never), undefined as never);
     const api = new ElectionApi(new WatchedStore(), queue, undefined as never);
     const responses = api.observe({ name: Buffer.from('e') }, internalCall(), new Cancellation());
     const proclaim = (value: string) => pair.run(transaction(putting('e/1', value.repeat(500))));
@@ -36,5 +36,30 @@ describe('an observer of an election', () => {
       } else break;
     }
     expect(seen).to.equal('abe');
+  });
+
+  it('releases the values that it holds when its stream ends', async () => {
+    const pair = new PairedStates(new SimulatedDisk(seededRandom(1)));
+    const tasks = {
+      run: () => Promise.resolve(),
+      replica: { view: () => new ReadView(pair.state, instantClock) },
+    };
+    let holdCount = 0;
+    const add = () => {
+      holdCount += 1;
+      return { onProgress: () => undefined, release: () => (holdCount -= 1) };
+    };
+    const backend = Object.assign(new WatchedStore(), { view: () => ({ waitingResponses: { add } }) });
+    const queue = new LockQueue(new LockKeys(tasks as never, undefined as never), undefined as never);
+    const api = new ElectionApi(backend, queue, undefined as never);
+    const responses = api.observe({ name: Buffer.from('e') }, internalCall(), new Cancellation());
+
+    for (const value of 'ab') {
+      pair.run(transaction(putting('e/1', value)));
+      await responses.next();
+    }
+    expect(holdCount).to.equal(1);
+    await responses.return(undefined);
+    expect(holdCount).to.equal(0);
   });
 });
