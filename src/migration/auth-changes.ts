@@ -20,22 +20,28 @@ function* changesOf<Value>(
   }
 }
 
-function userChange(old: StoredUser | undefined, { roles, passwordHash }: StoredUser): string | undefined {
+function userChange(
+  old: StoredUser | undefined,
+  { roles, passwordHash }: StoredUser,
+  comparesHashes: boolean,
+): string | undefined {
   const held = roles.length === 0 ? 'no role' : `the roles ${roles.map(quoted).join(' ')}`;
   if (old === undefined) return `was added with ${held}`;
   const changes: string[] = [];
   if (!isDeepStrictEqual(old.roles, roles)) changes.push(`now has ${held}`);
-  if (old.passwordHash !== passwordHash) changes.push('has another password');
+  if (comparesHashes && old.passwordHash !== passwordHash) changes.push('has another password');
   return changes.length === 0 ? undefined : changes.join(' and ');
 }
 
 /** Describes how the users and roles differ; undefined if they are equal. */
 export function authChanges(before: Auth, after: Auth): string | undefined {
+  // Each member of etcd 3.4 has its own hash of a password, and the snapshots can come from two members.
+  const comparesHashes = before.revision !== after.revision;
   const changes = [
     ...(before.isEnabled === after.isEnabled
       ? []
       : [`authentication was ${after.isEnabled ? 'enabled' : 'disabled'}`]),
-    ...changesOf('user', before.users, after.users, userChange),
+    ...changesOf('user', before.users, after.users, (old, user) => userChange(old, user, comparesHashes)),
     ...changesOf('role', before.roles, after.roles, (old, permissions) => {
       if (old === undefined) return 'was added';
       return isDeepStrictEqual(old, permissions) ? undefined : 'has other permissions';

@@ -1,9 +1,10 @@
 import { mkdtemp, open, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Metadata } from '@grpc/grpc-js';
+import { Metadata, type Client } from '@grpc/grpc-js';
 import {
   AuthService,
+  KVService,
   MaintenanceService,
   WatchCreateRequest,
   WatchService,
@@ -14,13 +15,47 @@ import { EtcdDatabase } from '../etcd-data/database.js';
 import { readable } from '../etcd-data/file.js';
 import { changeFromEtcd } from '../etcd-data/messages.js';
 import { CallError } from '../rpc/call-error.js';
-import { duplexCall, streamCall } from '../rpc/channel.js';
+import { duplexCall, streamCall, unaryCall } from '../rpc/channel.js';
 import type { Auth } from '../state/auth/auth.js';
 import type { ImportedChange } from '../state/mvcc/import.js';
 import { MigrationError, type Endpoints } from './endpoints.js';
-import { headerOf, zeroByte } from './reads.js';
+import { plainRange, zeroByte } from './reads.js';
 
 // All calls to etcd only read, here and in reads.ts.
+
+/** In units of the timeout of a call. */
+const snapshotSilenceLimit = 3;
+
+const ended = (message: string): CallError =>
+  new CallError({ code: 'UNAVAILABLE', reason: 'UNKNOWN', message });
+
+/**
+ * Precedes a stream, which has no deadline, sends the local state of its member, and does not report an expired token in a way that causes
+ * a new login.
+ * @throws CallError
+ */
+async function awaitCurrent({ timeoutMs, signal }: Endpoints, channel: Client): Promise<void> {
+  await unaryCall(channel, KVService.range)({ ...plainRange, countOnly: true }, { timeoutMs, signal });
+}
+
+/** @throws CallError, also if the member falls silent */
+async function* snapshotAt(etcd: Endpoints, channel: Client): AsyncGenerator<Buffer> {
+  const silence = new AbortController();
+  const signal = AbortSignal.any([etcd.signal, silence.signal]);
+  const limitMs = Math.min(snapshotSilenceLimit * etcd.timeoutMs, 2 ** 31 - 1);
+  const timer = setTimeout(() => silence.abort(), limitMs);
+  try {
+    for await (const { blob } of streamCall(channel, MaintenanceService.snapshot)({}, { signal })) {
+      yield blob;
+      timer.refresh();
+    }
+    silence.signal.throwIfAborted();
+  } catch (error) {
+    throw silence.signal.aborted ? ended('the member has stopped sending its snapshot') : error;
+  } finally {
+    clearTimeout(timer);
+  }
+}
 
 /** Downloads a snapshot. Its file has no name, so that no copy of the data remains if the process is killed. */
 export async function withSnapshot<Value>(
@@ -34,14 +69,10 @@ export async function withSnapshot<Value>(
   );
   try {
     await etcd.retry(async (channel) => {
-      // A member sends its local state, and reports an expired token for this call less clearly.
-      await headerOf(etcd);
+      await awaitCurrent(etcd, channel);
       await handle.truncate();
       let bytes = 0;
-      for await (const { blob } of streamCall(channel, MaintenanceService.snapshot)(
-        {},
-        { signal: etcd.signal },
-      )) {
+      for await (const blob of snapshotAt(etcd, channel)) {
         await handle.appendFile(blob);
         onProgress((bytes += blob.length));
       }
@@ -109,9 +140,6 @@ export const watchFrom = (revision: number): WatchRequest => ({
 const longResponse =
   'A watch can follow an etcd whose --max-request-bytes is at most 64 MiB; the next attempt takes these changes from a snapshot';
 
-const ended = (message: string): CallError =>
-  new CallError({ code: 'UNAVAILABLE', reason: 'UNKNOWN', message });
-
 export const compactedEarly = (revision: number): MigrationError =>
   new MigrationError(`etcd has compacted revision ${revision} before it was copied`);
 
@@ -136,8 +164,7 @@ export function followChanges(
   let hasBegun = false;
   const watch = etcd.retry(async (channel, onProgress) => {
     if (hasBegun) return;
-    // A watch does not report an expired token in a way that causes a new login.
-    await headerOf(etcd);
+    await awaitCurrent(etcd, channel);
     const revisions: ImportedChange[][] = [];
     for await (const response of duplexCall(
       channel,

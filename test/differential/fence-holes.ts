@@ -296,6 +296,20 @@ export const describeHoles = (version: EtcdVersion) =>
       expect(await run('--fence')).to.match(/^open /);
     });
 
+    it('moves past a first member that is suspended', async () => {
+      await startBoth(3);
+      etcd.daemons[0]!.kill('SIGSTOP');
+      await until(
+        'etcd has a leader',
+        hangLimitMs,
+        async () =>
+          (await failure(callAt(etcd.addresses[1]!)(KVService.put, put('late', '')))) === 'no error' ||
+          undefined,
+      );
+      expect(await run('--fence --dry-run')).to.match(/^0 /);
+      expect(await run('--fence')).to.match(/^open /);
+    });
+
     it('is refused if a relay leads to another etcd, or to none', async () => {
       const [other, source] = await Promise.all([startEtcd('other', 1), startEtcd('etcd', 1)]);
       etcd = source;
