@@ -2,8 +2,29 @@ import { expect } from 'chai';
 import { once } from 'node:events';
 import { connect, createServer, type Server } from 'node:net';
 import { text } from 'node:stream/consumers';
+import { parseAddress } from '../../src/rpc/address.js';
 import { silentLogger } from '../../src/runtime/logger.js';
-import { Relay } from '../../src/server/relay.js';
+import { Relay, routeOf } from '../../src/server/relay.js';
+
+describe('the route of a relay', () => {
+  const urlsOf = (listen: string, target: string, peer: string) =>
+    routeOf({ listen: parseAddress(listen), hasTls: true, target: parseAddress(target) }, parseAddress(peer))
+      .urls;
+
+  it('names the host of its replica in place of addresses that another machine cannot use', () => {
+    expect(urlsOf('0.0.0.0:3479', '127.0.0.1:2379', 'db1:3380')).to.deep.equal([
+      'https://db1:3479',
+      'https://db1:2379',
+    ]);
+    expect(urlsOf('[::1]:3479', 'etcd:2379', '[fd00::1]:3380')).to.deep.equal([
+      'https://[fd00::1]:3479',
+      'https://etcd:2379',
+    ]);
+    expect(urlsOf('127.0.0.2:3479', 'unix:/etcd', '127.0.0.1:3380')).to.deep.equal([
+      'https://127.0.0.2:3479',
+    ]);
+  });
+});
 
 describe('a relay', () => {
   const stops: (() => void)[] = [];

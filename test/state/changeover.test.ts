@@ -322,6 +322,53 @@ describe('a changeover in the replicated state', () => {
     expect(expires('7')).to.equal(true);
   });
 
+  describe('that has recorded the members of its source', () => {
+    const watched = { ...fence('11'), sourceUrls: ['http://etcd:2379'] };
+    const observe = (seen: { loss?: string; isSourceStopped?: boolean }) =>
+      ({ kind: 'observe', ...seen }) as const;
+
+    it('is confirmed only while the source is known to have stopped', () => {
+      steps([...copying, watched]);
+      expect(step(observe({ isSourceStopped: true }))).to.include('no import with a fence has finished');
+      steps([finish]);
+      expect(step(confirm)).to.include('no command has watched');
+      steps([observe({ isSourceStopped: true }), observe({ isSourceStopped: false })]);
+      expect(step(confirm)).to.include('no command has watched');
+      steps([observe({ isSourceStopped: true }), confirm, observe({ isSourceStopped: false })]);
+      expect(driven.state.administration.changeover).to.include({
+        phase: ChangeoverPhase.CONFIRMED,
+        isSourceStopped: true,
+      });
+    });
+
+    it('keeps a loss, which the confirmation must accept', () => {
+      steps([...copying, watched, finish, observe({ loss: 'lost' }), observe({ isSourceStopped: true })]);
+      expect([step(confirm), expires('7')]).to.deep.equal(['lost', false]);
+      steps([{ ...confirm, acceptsLoss: true }]);
+      expect([driven.state.administration.changeover?.loss, expires('7')]).to.deep.equal(['lost', true]);
+    });
+
+    it('has the digest of the last release at state version 16', () => {
+      const digests = [watched, fence('11')].map((action) => {
+        driven.state = new KeyValueStateMachine({
+          sessionParameters: defaultSessionParameters,
+          initialStateVersion: 16,
+        });
+        steps([...copying, action, finish]);
+        expect(step(observe({ loss: 'lost' }))).to.equal('not available');
+        steps([confirm]);
+        return driven.state.digest();
+      });
+      expect(digests[0]).to.deep.equal(digests[1]);
+    });
+
+    it('bounds the texts that it keeps', () => {
+      const long = 'x'.repeat(20_000);
+      for (const action of [{ ...watched, sourceUrls: [long] }, observe({ loss: long })])
+        expect(importStepProblem({ kind: 'import', run: 'run', number: 1, action })).to.include('too long');
+    });
+  });
+
   it('waits for state version 16, and needs an id for its alarm', () => {
     driven.state = new KeyValueStateMachine({
       sessionParameters: defaultSessionParameters,
