@@ -43,7 +43,7 @@ const rulesFor = (etcd: string, restorer: string, fenceFlags: string): Rule[] =>
     before:
       'touch acknowledged-{2379,3479}; keep_writing 3479 & keep_writing 2379 & writes_continue 3479 && writes_continue 2379',
     append: `${fenceFlags} <<< ""; echo $? > fence.exit`,
-    ready: /Synod is open/,
+    ready: /watching the fence/,
     after: "writes_continue 3479 && eventually 'grep corrupt writer-2379.log'",
   },
   { command: 'systemctl', on: all },
@@ -66,7 +66,7 @@ describe('the recommended way of the guide', () => {
   const commands = commandsOf(guide).filter(({ section }) => section !== otherWay);
 
   it("moves three members of Debian's etcd with TLS and users, and back, with the flag for that version", () =>
-    runSteps(stepsOf(commands, rulesFor('/usr/bin/etcd', '/usr/bin/etcdctl', ''))));
+    runSteps(stepsOf(commands, rulesFor('/usr/bin/etcd', '/usr/bin/etcdctl', '--accept-auth-risk'))));
 
   if (isExhaustive)
     it('moves the latest etcd without a further flag', () =>
