@@ -16,7 +16,7 @@ export interface Members {
   readonly unchecked: string | undefined;
 }
 
-/** Only the member id shows whom an address leads to: several machines can advertise `localhost`, and a balancer leads to any member. */
+/** Only the member id shows to which member an address leads: several machines can advertise `localhost`, and a balancer leads to any member. */
 export async function findMembers(
   etcd: Endpoints,
   servers: EtcdServers,

@@ -5,7 +5,7 @@
  * The key of a call that fails must be removed, possibly after a long outage. By then another call may hold the lock with it. These
  * rules keep a removal from ending that lock:
  *
- * 1. A write of a key is *unused* if nobody can hold the lock with what it has replaced: it created the key, or the key was still
+ * 1. A write of a key is *unused* if no call can hold the lock with what it has replaced: it created the key, or the key was still
  *    waiting, or it replaced a write that this member had abandoned. The transaction itself checks that.
  * 2. A member abandons only its own unused writes, and only when all of its calls with the key have failed. The removal requires that
  *    the key has not been written since.

@@ -1,5 +1,5 @@
 /**
- * A key does not show which call has written it, so a replica that has lost the response to a claim cannot tell its key from that of
+ * A key does not show which call has written it, so a replica that has lost the response to a claim cannot distinguish its key from that of
  * another call. It therefore sends claims in a session of the group that has the key. The session records each outcome until the replica
  * acknowledges it, also across snapshots, and takes no room from the request ids of clients.
  */
