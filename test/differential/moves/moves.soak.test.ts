@@ -7,17 +7,19 @@
  * - What a dry run accepts, the real run completes if nothing intervenes.
  * - After an abort has exited with 0, the store that was to be left accepts writes.
  * - A rerun on a Synod that was given up does not fence etcd again.
- * - No command hangs or crashes, and an operator who removes the causes of a refusal gets on.
+ * - No command hangs or crashes, and an operator who removes the causes of a refusal gets on. Only a disarm makes `--accept-loss` necessary.
  *
  * The rules exclude what no command can know:
  *
- * 1. What etcd has accepted after a disarm, if no `--fence` or `--confirm` could reach a majority of etcd afterwards.
- * 2. The renewals of an etcd that the operator restarts after the confirmation, unless a command exits with 0 while it can reach that etcd.
+ * 1. What etcd accepts if all members stop, and it is then started and disarmed while no `--fence` watches it, unless a later `--fence` or
+ *    `--confirm` can reach a majority.
+ * 2. The renewals of an etcd that the operator restarts after the confirmation, with the same exception.
  * 3. The writes in directories that the operator deletes: those of a restored etcd that was disarmed and is then restored again. For the
  *    same reason, the operator never restores etcd from a Synod that has not opened.
  * 4. The data of a cluster that the operator did not mean: a move whose `--from` names only that cluster is ended at its prompt, and the
  *    writes through a relay to that cluster do not count once the operator has replaced that Synod.
  * 5. Whether an etcd will ever start at the addresses in `--to`.
+ * 6. A first write after a disarm that etcd acknowledges just as it is killed. The operator lets two rounds of the clients pass.
  */
 
 import { seededRandom } from '../../../src/runtime/random.js';

@@ -2,7 +2,6 @@
 
 import { expect } from 'chai';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { hangLimitMs } from '../../support/run-settings.js';
 import { until } from '../../support/until.js';
 import { Command, type Incident } from './command.js';
@@ -25,8 +24,6 @@ export type Slip = (typeof slips)[number] | 'none';
 
 /** The slips with which a command still reaches both clusters. */
 const harmlessSlips: readonly Slip[] = ['none', 'one member of etcd', 'one member of Synod'];
-/** A running `--fence` gets this long to notice a lapse of the fence, unless it warns earlier. */
-const noticeMs = 5000;
 /** Just below etcd's default limit for a request. */
 const largeValueBytes = 1_500_000;
 
@@ -38,6 +35,8 @@ export class Operator {
   isPuzzled = false;
   /** Whether Synod is bound to another cluster than etcd. */
   needsNewSynod: boolean;
+  /** Whether the operator has cleared the alarm of the move that has opened Synod. */
+  hasDisarmed = false;
   /** When etcd was restored from the snapshot of the current freeze. */
   restoredMs: number | undefined;
   /** The `--fence` or `migrate-back` that is still running in a terminal. */
@@ -45,6 +44,8 @@ export class Operator {
   #trial: Command | undefined;
   /** Whether an exit with 0 still vouches for the move. */
   #isPromised = false;
+  /** Whether etcd has been started again after all of its members had stopped under the fence. */
+  #isRestarted = false;
   #enteredMs = 0;
   #lastRestoreMs = Infinity;
   #freezes = 0;
@@ -102,7 +103,7 @@ export class Operator {
       await this.#close(command, 'SIGINT');
       return true;
     }
-    this.oracle.noteNewFence();
+    this.hasDisarmed = false;
     this.#enteredMs = performance.now();
     command.process.write('\n');
     const hasOpened = (await command.prints(/Synod is open/)) || (await this.site.synodServes());
@@ -111,7 +112,7 @@ export class Operator {
     this.isPuzzled = false;
     this.oracle.startClientsOfSynod();
     this.#waiting = { command, slip };
-    if (incident !== undefined) await this.letCommandNotice(0);
+    await this.#awaitWatch();
     return true;
   }
 
@@ -134,7 +135,7 @@ export class Operator {
     if (this.isPuzzled) return;
     expect(this.stage, 'the stage of a move that is confirmed').not.to.equal('closed');
     if (acceptsLoss) this.oracle.noteAcceptedLoss(this.#enteredMs);
-    await this.#promise(seesEtcd);
+    await this.#promise();
     if (this.stage !== 'holding') return;
     this.stage = 'confirmed';
     if (this.#waiting !== undefined && harmlessSlips.includes(this.#waiting.slip))
@@ -149,9 +150,6 @@ export class Operator {
     await this.disarm();
     await this.oracle.overlooked.nextWrite('etcd accepts writes after a disarm');
     await this.fence('none');
-    await this.letCommandNotice(0);
-    const { overlooked } = this.oracle;
-    await overlooked.nextRound();
     const response = await this.site.putValue(1);
     expect(response, 'a write to etcd after a rerun on a Synod that was given up').not.to.include('corrupt');
   }
@@ -222,37 +220,31 @@ export class Operator {
       await this.#keepPromise();
       this.oracle.noteRevival();
     }
+    this.#isRestarted ||= this.stage !== 'closed' && this.site.runningMembers.length === 0;
     await this.site.start(members);
   }
 
+  /** The remedy if etcd has stopped while no command was watching it. */
+  async watchAgain(): Promise<void> {
+    await this.startEtcd();
+    await this.fence('none');
+  }
+
   async disarm(): Promise<void> {
-    const printed = this.#waiting?.command.process.stderr.length;
-    if (this.restoredMs === undefined) this.oracle.noteDisarm();
+    const isWatched =
+      this.stage === 'holding' && this.hasOpenTerminal && this.#seesEtcd(this.#waiting?.slip ?? 'none');
+    // Exclusion 1.
+    if (this.#isRestarted && !isWatched && this.restoredMs === undefined) this.oracle.noteUnwatchedDisarm();
+    this.hasDisarmed = true;
     await this.site.disarm();
-    await this.letCommandNotice(printed);
+    await this.#letClientsWrite();
+    if (isWatched && this.#isRestarted) await this.#waiting?.command.prints(/warning: .*(alarm|accepted)/);
   }
 
   async putLargeValue(): Promise<void> {
     const response = await this.site.putValue(largeValueBytes);
     this.log.push(`  etcd responds: ${response}`);
-    await this.letCommandNotice();
-  }
-
-  /** Gives the overlooked client the time to use a lapse, and a running `--fence` the time to see it. */
-  async letCommandNotice(printedBefore = 0): Promise<void> {
-    const { overlooked } = this.oracle;
-    await overlooked.nextRound();
-    await overlooked.nextRound();
-    const waiting = this.#waiting;
-    if (this.stage !== 'holding' || waiting === undefined || !this.#seesEtcd(waiting.slip)) return;
-    const { command } = waiting;
-    const hasWarned = (): boolean =>
-      /warning: .*(disarm|accepted)/.test(command.process.stderr.slice(printedBefore));
-    const hasNewWrites = this.oracle.hasUnobservedWrites;
-    if (!hasNewWrites) return;
-    const beganMs = performance.now();
-    while (command.isRunning && !hasWarned() && performance.now() < beganMs + noticeMs) await sleep(20);
-    if (command.isRunning || command.process.exit === 3) this.oracle.noteObservation(beganMs);
+    await this.#letClientsWrite();
   }
 
   async closeTerminal(signal: NodeJS.Signals): Promise<void> {
@@ -321,20 +313,29 @@ export class Operator {
     return harmlessSlips.includes(slip) && this.#reaches(slip);
   }
 
+  /** Exclusion 6. */
+  async #letClientsWrite(): Promise<void> {
+    await this.oracle.overlooked.nextRound();
+    await this.oracle.overlooked.nextRound();
+  }
+
+  async #awaitWatch(): Promise<void> {
+    if (this.#waiting === undefined || !this.#seesEtcd(this.#waiting.slip)) return;
+    await this.#waiting.command.prints(/watching the fence|raised again/);
+  }
+
   async #fenceAgain(slip: Slip): Promise<boolean> {
     if (this.stage === 'holding') await this.closeTerminal('SIGHUP');
     const seesEtcd = this.#seesEtcd(slip);
     const beganMs = performance.now();
     const command = await this.#start('migrate', ['--fence', ...this.#riskFlags], slip);
-    await command.prints(/Synod is open at/);
-    if (command.isRunning && this.stage === 'holding') {
+    if (this.stage === 'holding') {
+      await command.prints(/Synod is open at/);
       this.#waiting = { command, slip };
-      await this.letCommandNotice();
-      return false;
-    }
-    const hasSucceeded = await command.succeeds();
+      await this.#awaitWatch();
+    } else await command.succeeds();
     if (seesEtcd && this.#synodIsOpen) this.oracle.noteObservation(beganMs);
-    if (hasSucceeded) await this.#promise(seesEtcd);
+    if (command.process.exit === 0) await this.#promise();
     return false;
   }
 
@@ -356,12 +357,12 @@ export class Operator {
       if (!this.site.hasMajority) await this.site.start();
       await this.oracle.overlooked.nextWrite('etcd accepts writes after the way back');
     }
-    await this.#promise(false);
+    await this.#promise();
   }
 
-  async #promise(seesEtcd: boolean): Promise<void> {
+  async #promise(): Promise<void> {
     this.#isPromised = true;
-    await this.oracle.expectNoLoss(this.#store, seesEtcd);
+    await this.oracle.expectNoLoss(this.#store);
   }
 
   /** Checks the last exit with 0 once more, before the operator does something that it cannot vouch for. */

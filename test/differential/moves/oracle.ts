@@ -15,7 +15,7 @@ export class Oracle {
   readonly relayed: Writer;
   readonly redirected: Writer;
   readonly contender: Contender;
-  /** The first disarm of the current fence. */
+  /** The first disarm of a restarted etcd that no command was watching. */
   #disarmedMs = Infinity;
   /** A command could see all that etcd had accepted before this time. */
   #observedMs = 0;
@@ -52,16 +52,8 @@ export class Oracle {
     await Promise.all(clients.map((client) => client.stop()));
   }
 
-  get hasUnobservedWrites(): boolean {
-    return this.overlooked.writes.some(({ acknowledgedMs }) => acknowledgedMs >= this.#excusedFromMs);
-  }
-
-  noteNewFence(): void {
-    this.#disarmedMs = Infinity;
-  }
-
   /** Exclusion 1. */
-  noteDisarm(): void {
+  noteUnwatchedDisarm(): void {
     this.#disarmedMs = Math.min(this.#disarmedMs, performance.now());
   }
 
@@ -83,16 +75,14 @@ export class Oracle {
     const fromMs = Math.min(this.#excusedFromMs, discardedSinceMs);
     this.overlooked.writes = this.overlooked.writes.filter(({ acknowledgedMs }) => acknowledgedMs < fromMs);
     this.holder.renewals = this.holder.renewals.filter(
-      ({ lockedMs, sentMs }) =>
-        lockedMs < fromMs && sentMs < Math.min(this.#revivedMs, this.#acceptedSinceMs),
+      ({ lockedMs, sentMs }) => lockedMs < fromMs && sentMs < this.#lastSentMs,
     );
     this.#disarmedMs = Infinity;
     this.#revivedMs = Infinity;
     this.#acceptedSinceMs = Infinity;
   }
 
-  /** @param seesEtcd whether the command that has exited with 0 could reach a restarted etcd */
-  async expectNoLoss(store: 'Synod' | 'etcd', seesEtcd = false): Promise<void> {
+  async expectNoLoss(store: 'Synod' | 'etcd'): Promise<void> {
     const excusedFromMs = this.#excusedFromMs;
     const writes = [
       ...this.overlooked.writes.filter(({ acknowledgedMs }) => acknowledgedMs < excusedFromMs),
@@ -108,7 +98,7 @@ export class Oracle {
     expect(names.length, `${store} lacks acknowledged writes (${names.slice(0, 4).join(', ')})`).to.equal(0);
 
     const contendedMs = this.contender.lockedMs ?? Infinity;
-    const lastSentMs = Math.min(seesEtcd ? Infinity : this.#revivedMs, this.#acceptedSinceMs);
+    const lastSentMs = this.#lastSentMs;
     const overlapping = this.holder.renewals.filter(
       ({ lockedMs, sentMs }) =>
         lockedMs < excusedFromMs && sentMs < lastSentMs && sentMs + 1000 * ttlSeconds > contendedMs,
@@ -116,6 +106,12 @@ export class Oracle {
     expect(overlapping.length, 'the lock has had two holders').to.equal(0);
   }
 
+  /** Later renewals do not count. */
+  get #lastSentMs(): number {
+    return Math.min(Math.max(this.#revivedMs, this.#observedMs), this.#acceptedSinceMs);
+  }
+
+  /** What the old etcd has acknowledged from this time on does not count. */
   get #excusedFromMs(): number {
     return Math.min(Math.max(this.#disarmedMs, this.#observedMs), this.#acceptedSinceMs);
   }

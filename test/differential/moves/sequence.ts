@@ -112,10 +112,11 @@ export class Sequence {
       },
     });
     const confirm = async (): Promise<void> => {
+      if (this.#attempts === 2) await operator.watchAgain();
       if (this.#habit === 'none') await site.stopAll();
       else await site.stop([0]);
-      // The first attempt is without the flag, so that its exit code is judged.
-      await operator.confirm(this.#habit, this.#attempts > 1 && operator.hasReadOf('--accept-loss'));
+      // Only a disarm justifies the flag, and the exit codes without it are judged first.
+      await operator.confirm(this.#habit, this.#attempts > 2 && operator.hasDisarmed);
     };
     const finishReturn = async (): Promise<void> => {
       if (operator.restoredMs === undefined) return operator.restore().then(() => operator.startEtcd());
