@@ -31,21 +31,24 @@ export class FenceWatch {
   loss: string | undefined;
   /** The fence had lapsed before this watch began. etcd may be in service again, so it is left alone. */
   isGivenUp = false;
+  /** Whether etcd has been in view since this watch last checked its fence. */
+  isUnbroken = false;
   readonly #members: readonly EtcdServer[];
   readonly #servers: readonly EtcdServer[];
   readonly #sightings = new Map<EtcdServer, Sighting>();
   #highestRevision = 0;
-  #hasSeenFence = false;
-  /** Whether etcd has been in view since its fence was last checked. */
-  #isUnbroken = false;
+  #hasSeenFence: boolean;
   /** By the wall clock, which also advances while this machine sleeps. */
   #inViewMs = 0;
   #isRepairing = false;
 
+  /** @param hasFenced whether this process has raised the alarm */
   constructor(
     private readonly options: FenceOptions,
     private readonly changeover: Changeover,
+    hasFenced: boolean,
   ) {
+    this.#hasSeenFence = hasFenced;
     const { named } = options.servers;
     const recorded = serversAt(options.servers, changeover.sourceUrls);
     this.#members = recorded.length > 0 ? recorded : named;
@@ -54,7 +57,7 @@ export class FenceWatch {
 
   /** Whether all members have stopped; undefined if they have, but not in view of this watch. */
   get isStopped(): boolean | undefined {
-    if (this.#servers.every((server) => this.#hasLeft(server))) return this.#isUnbroken ? true : undefined;
+    if (this.#servers.every((server) => this.#hasLeft(server))) return this.isUnbroken ? true : undefined;
     return this.#servers.some((server) => this.#isSource(server)) || this.#hasSeenFence ? false : undefined;
   }
 
@@ -65,13 +68,15 @@ export class FenceWatch {
       check: () => Promise<void>,
       onFailure: (text: string) => void = () => undefined,
     ): Promise<void> => poll(() => check().then(() => false), onFailure, etcd.signal);
-    await Promise.all(
-      this.#servers.flatMap((server) => [
+    const watchServer = async (server: EtcdServer): Promise<void> => {
+      await this.#look(server);
+      await Promise.all([
         forever(() => this.#look(server)),
         forever(() => this.#checkFence(server), onNote),
         forever(() => this.#awaitWrite(server)),
-      ]),
-    );
+      ]);
+    };
+    await Promise.all(this.#servers.map(watchServer));
   }
 
   #isSource(server: EtcdServer): boolean {
@@ -91,7 +96,7 @@ export class FenceWatch {
     this.#sightings.set(server, seen);
     const responds = isOfCluster(seen, this.changeover.sourceClusterId);
     if (responds) this.#noteRevision(seen.revision);
-    if (Date.now() - this.#inViewMs > blindLimitMs) this.#isUnbroken = false;
+    if (Date.now() - this.#inViewMs > blindLimitMs) this.isUnbroken = false;
     const gone = this.#members.filter((member) => this.#hasLeft(member));
     if (responds || 2 * gone.length > this.#members.length) this.#inViewMs = Date.now();
     if (this.isStopped === true && wasStopped !== true) onNote('etcd has stopped');
@@ -109,9 +114,8 @@ export class FenceWatch {
     const { clusterId, revision } = await headerOf(server.calls);
     if (String(clusterId) !== sourceClusterId) return;
     this.#noteRevision(Number(revision));
-    if (!this.#isUnbroken) this.options.onNote('watching the fence until all members of etcd have stopped');
     this.#hasSeenFence = true;
-    this.#isUnbroken = true;
+    this.isUnbroken = true;
     this.#inViewMs = Date.now();
   }
 

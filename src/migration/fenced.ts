@@ -70,7 +70,10 @@ export class FencedMigration {
     if (changeover === undefined) throw new MigrationError('Synod has no record of the fence');
     if (changeover.phase === ChangeoverPhase.HOLDING) {
       this.standing = 'holding';
-      await watchUntilConfirmed(this.options, changeover, () => (this.standing = 'confirmed'));
+      await watchUntilConfirmed(this.options, changeover, {
+        hasFenced: moved !== undefined,
+        onConfirmed: () => (this.standing = 'confirmed'),
+      });
     } else {
       await this.#checkNoOtherSource(changeover);
       this.standing = 'confirmed';

@@ -20,6 +20,9 @@ const lateStop = 'etcd was still running after the confirmation, so a lock may h
 const givenUp =
   'The alarm stays as it is. If etcd is in service again, stop this Synod cluster, whose data is outdated. To keep Synod and fence etcd again, add --accept-loss';
 
+/** Clients without a relay wait for the announcement that Synod is open. */
+const firstCheckLimitMs = 1000;
+const firstCheckPollMs = 5;
 /** How long a confirmation waits for the watch to record that etcd has stopped. */
 const recordLimitMs = 5000;
 const recordPollMs = 100;
@@ -45,22 +48,37 @@ async function record(
   return changeoverOf(await sendStep(options, 0, { kind: 'observe', ...seen }));
 }
 
-/** Keeps etcd fenced until the hold has ended. @throws MigrationError unless the guarantees of the move have held */
-export async function watchUntilConfirmed(
-  options: FenceOptions,
+/** Waits briefly for the first check, because the operator may stop etcd as soon as the command says so. */
+async function announce(
+  { synod, onNote }: FenceOptions,
   opened: Changeover,
-  onConfirmed: () => void,
+  watch: FenceWatch,
 ): Promise<void> {
-  const { synod, onNote } = options;
+  const endMs = performance.now() + firstCheckLimitMs;
+  while (!watch.isUnbroken && !watch.isGivenUp && performance.now() < endMs)
+    await sleep(firstCheckPollMs, undefined, { signal: synod.signal });
+  if (watch.isGivenUp) return;
   onNote(
     `Synod is open at revision ${opened.revision}: direct the clients to it, stop etcd for good, and then run \`synod migrate --confirm\`. Leave this command running until then`,
   );
   if (opened.loss !== undefined) onNote(`warning: ${opened.loss}`);
-  const watch = new FenceWatch(options, opened);
+}
+
+/** Keeps etcd fenced until the hold has ended. @throws MigrationError unless the guarantees of the move have held */
+export async function watchUntilConfirmed(
+  options: FenceOptions,
+  opened: Changeover,
+  { hasFenced, onConfirmed }: { readonly hasFenced: boolean; readonly onConfirmed: () => void },
+): Promise<void> {
+  const { synod, onNote } = options;
+  const watch = new FenceWatch(options, opened, hasFenced);
+  let wasUnbroken = false;
   let recordedLoss = opened.loss;
   let warnedLoss = opened.loss;
   const isOver = async (): Promise<boolean> => {
-    const { loss, isStopped, isGivenUp } = watch;
+    const { loss, isStopped, isGivenUp, isUnbroken } = watch;
+    if (isUnbroken && !wasUnbroken) onNote('watching the fence until all members of etcd have stopped');
+    wasUnbroken = isUnbroken;
     if (loss !== undefined && loss !== warnedLoss && !isGivenUp) onNote(`warning: ${loss}`);
     warnedLoss = loss ?? warnedLoss;
     // Two watches must not overwrite each other's description without end.
@@ -69,7 +87,8 @@ export async function watchUntilConfirmed(
     recordedLoss = loss;
     return isGivenUp || phase === ChangeoverPhase.CONFIRMED;
   };
-  await Promise.race([watch.run(), poll(isOver, onNote, synod.signal)]);
+  const reporting = announce(options, opened, watch).then(() => poll(isOver, onNote, synod.signal));
+  await Promise.race([watch.run(), reporting]);
   if (watch.isGivenUp) throw new OtherMove(`${watch.loss ?? ''}. ${givenUp}`);
   onConfirmed();
   await checkConfirmation(options, await importStateOf(synod), watch.loss);

@@ -240,6 +240,14 @@ export const describeHoles = (version: EtcdVersion) =>
       expect(await run('--confirm')).to.match(/^3 [^]*Synod lacks its revisions 3 to 3/);
     });
 
+    it('is confirmed if etcd is stopped as soon as the command says so', async () => {
+      await startBoth();
+      const command = await open();
+      await etcd.stop();
+      expect(await run('--confirm')).to.match(/^0 /);
+      expect((await command.exited).exit, command.output).to.equal(0);
+    });
+
     it('leaves an etcd in service for which Synod was given up', async () => {
       await startBoth();
       await (await open()).stop();
