@@ -117,6 +117,7 @@ export function openSingleUseChannel(
 ): Client {
   const credentials = new CredentialsWithinLimits(address, tls);
   credentials.connectMs = connectionLimits.farConnectMs;
+  credentials.mayBeFar = true;
   return channelWith(credentials, interceptors);
 }
 

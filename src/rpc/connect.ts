@@ -42,8 +42,8 @@ export class CredentialsWithinLimits extends ChannelCredentials {
   connectMs: number = connectionLimits.connectMs;
   /** Outlives the connections of the channel. */
   readonly #patience = new Patience(performance);
-  /** Whether the last connection has ended without any response. */
-  #wasSilent = false;
+  /** Whether the next connection waits longer for its first response, as it does after one that has ended without any. */
+  mayBeFar = false;
 
   constructor(
     readonly address: Address,
@@ -107,9 +107,9 @@ export class CredentialsWithinLimits extends ChannelCredentials {
   }
 
   #endWhenSilent(socket: Socket): void {
-    const opening = { connectMs: this.dialer.lastConnectMs, followsSilence: this.#wasSilent };
+    const opening = { connectMs: this.dialer.lastConnectMs, followsSilence: this.mayBeFar };
     const detector = new SilenceDetector(this.#patience, performance, opening);
-    socket.once('close', () => (this.#wasSilent = !detector.hasResponse));
+    socket.once('close', () => (this.mayBeFar = !detector.hasResponse));
     endWhenSilent(socket, detector);
   }
 }

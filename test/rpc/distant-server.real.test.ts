@@ -5,7 +5,7 @@ import { KVServiceService as definition } from '../../gen/synod/kv/v1/kv.js';
 import { realClock } from '../../src/nodejs/clock.js';
 import type { Address } from '../../src/rpc/address.js';
 import { byteCall } from '../../src/rpc/byte-stream.js';
-import { openChannel, unaryCall } from '../../src/rpc/channel.js';
+import { openChannel, openSingleUseChannel, unaryCall } from '../../src/rpc/channel.js';
 import { serveUnary } from '../../src/rpc/handlers.js';
 import { Server } from '../../src/rpc/server.js';
 import { silentLogger } from '../../src/runtime/logger.js';
@@ -54,6 +54,14 @@ describe(`a server with a round trip of ${roundTripMs} ms`, () => {
     const files = new CredentialFiles({ identity: authority.issue('server', forLoopback).identity });
     return server.listen(anyPort, { files, accepts: 'clients', clock: realClock, logger: silentLogger });
   }
+
+  it('is reached by the only attempt of a command', async () => {
+    const { proxy, address } = await startSlowProxy(await listen(undefined));
+    cleanups.push(() => proxy.close());
+    const channel = openSingleUseChannel(address);
+    cleanups.push(() => channel.close());
+    await calls['client']!(channel);
+  });
 
   for (const [caller, call] of Object.entries(calls))
     for (const hasTls of [false, true])
