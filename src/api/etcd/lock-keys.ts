@@ -12,6 +12,7 @@ import { oneKey, type KeyRange } from '../../state/mvcc/key-range.js';
 import type { Outcome } from '../../state/mvcc/transaction.js';
 import type { Version } from '../../state/mvcc/version.js';
 import type { ClientId, Result, Session } from '../../state/operation.js';
+import { quotaOf } from '../../state/quotas/table.js';
 import { ownerNamed } from '../access/owner.js';
 import { frontendFor, internalCall, rightsOf, type Call } from '../call/call.js';
 import { changeTask, noRanges, stateTask, unchanged, type Detour, type TaskRunner } from '../call/task.js';
@@ -41,6 +42,7 @@ export interface ClaimChange {
 /** Makes a change in a session, so that its outcome can be learned later; see lock-session.ts. */
 export interface Recording {
   readonly signal: CancelSignal;
+  readonly ratedPrefix: string;
   readonly onDoubt: (doubt: Doubt<Changed>) => void;
 }
 
@@ -135,6 +137,12 @@ export class LockKeys {
     return Promise.resolve(replica.view().rewritesClaims && !hasSuccessor);
   }
 
+  /** The prefix whose write rate applies to a key; empty if there is none. Every group has the quotas. */
+  ratedPrefixOf(key: string): string {
+    const quota = quotaOf(this.tasks.replica.view().administration.quotas, key);
+    return quota !== undefined && quota.rateBytesPerSecond > 0 ? quota.prefix : '';
+  }
+
   /** @throws CallError, StoreRefused */
   change(change: ClaimChange, call: Call, reveals = noRanges, recording?: Recording): Promise<Changed> {
     const request = requestOf(change);
@@ -145,12 +153,13 @@ export class LockKeys {
 
   protected detourOf?(request: TxnRequest, recording: Recording | undefined): Detour<Changed>;
 
-  #recorded(call: Call, { signal, onDoubt }: Recording): Call {
+  #recorded(call: Call, { signal, ratedPrefix, onDoubt }: Recording): Call {
     const { frontend } = this.tasks.replica;
     return proposingBy(call, (next) => (proposal, origin) => {
       if (proposal.kind !== 'write') return next.propose(proposal, origin);
       return this.#session.write({
         signal,
+        ratedPrefix,
         send: (session) => next.propose({ ...proposal, session }, origin),
         repeat: (session) => frontend.propose({ ...proposal, session }, internalCall()),
         onDoubt: ({ learn, end }) =>

@@ -277,7 +277,9 @@ export class LockQueue {
       const step = { bytes: bytesOf(change), attempt: learn, mayPersist: () => this.keys.allRewriteClaims() };
       void this.#asCaller(callers, () => this.cleanup.run(step).then(record).finally(end));
     };
-    const recording = isLasting ? { signal, onDoubt } : undefined;
+    const recording = isLasting
+      ? { signal, ratedPrefix: this.keys.ratedPrefixOf(change.key), onDoubt }
+      : undefined;
     const changed = await this.keys.change(change, call, [keysOfLock(claim.name)], recording);
     record(changed);
     return changed;
@@ -305,11 +307,26 @@ export class LockQueue {
     const removal = { key: callers.key, modRevision: revision, behind };
     await this.cleanup.run({
       bytes: bytesOf(removal),
-      attempt: () => this.keys.change(removal, internalCall()),
+      attempt: () => this.#removeOnce(removal),
       mayPersist: async () => isLasting && (await this.keys.allRewriteClaims()),
     });
     if (callers.abandoned?.revision !== revision) return;
     callers.abandoned = undefined;
     if (callers.count === 0) this.#leave(callers);
+  }
+
+  /** A key that may be removed only while it waits can have another claim before it by now. Each round has an earlier one, so they end. */
+  async #removeOnce(first: ClaimChange): Promise<void> {
+    const call = internalCall();
+    const name = first.key.slice(0, first.key.lastIndexOf('/'));
+    for (let removal = first; ;) {
+      const { succeeded } = await this.keys.change(removal, call);
+      if (succeeded || removal.behind === undefined) return;
+      const { version } = await this.keys.get(removal.key, call.signal);
+      if (version === undefined || revisionOf(version) !== removal.modRevision) return;
+      const { before } = await this.#placeOf(claimKeyOf(version), name, call.signal);
+      if (before === undefined || before.createRevision >= removal.behind.createRevision) return;
+      removal = { ...removal, behind: claimKeyOf(before) };
+    }
   }
 }

@@ -8,6 +8,9 @@ import {
   PutRequest,
 } from '../../../gen/etcdserverpb/rpc.js';
 import { LockService } from '../../../gen/v3lockpb/v3lock.js';
+import { internalCall } from '../../../src/api/call/call.js';
+import { taskRunner } from '../../../src/api/call/pipeline.js';
+import { changeTask, unchanged } from '../../../src/api/call/task.js';
 import { outcomeUnknown } from '../../../src/api/etcd/errors.js';
 import type { MethodTable } from '../../../src/api/table.js';
 import { Cancellation } from '../../../src/runtime/cancellation.js';
@@ -117,6 +120,22 @@ for (const [engine, method] of [
       await giveUpWhileCutOff(await claimed(cutOff, waiter));
       for (let count = 0; count < 5; count += 1) (await claimed(cutOff, waiter)).giveUp();
       await heal();
+      expect(waitersKey()).to.equal(undefined);
+    });
+
+    it('leaves no key behind that was written often, after the claim before it has left', async () => {
+      await cluster.run(
+        tables.get(serving)!.call(LeaseService.leaseGrant, { ID: 3n, TTL: 600n }, contextOf()),
+      );
+      await claimed(serving, holder);
+      const before = await claimed(serving, 3n);
+      const calls = [];
+      for (let count = 0; count <= claimVersionLimit; count += 1)
+        calls.push(await claimed(count % 2 === 0 ? serving : cutOff, waiter));
+      before.giveUp();
+      await cluster.pass(500);
+      for (const call of calls) call.giveUp();
+      await cluster.pass(1000);
       expect(waitersKey()).to.equal(undefined);
     });
 
@@ -284,5 +303,30 @@ describe(`A lock at an earlier state version (seed ${seed})`, () => {
     await cluster.run(table.call(MaintenanceService.alarm, alarm, contextOf()));
     expect(await lock()).to.equal('acquired');
     expect(cluster.replica(1).view().get(`name/${holder}`)?.version).to.equal(1);
+  });
+});
+
+describe(`A claim that waits for the write rate of its prefix (seed ${seed})`, () => {
+  it('delays no locks of other prefixes, however many pass it', async () => {
+    const cluster = await SimulatedCluster.start({ engine: 'omnipaxos', seed, ...evenDisks });
+    const table = etcdApiOf(cluster, cluster.proposer);
+    await cluster.run(table.call(LeaseService.leaseGrant, { ID: holder, TTL: 600n }, contextOf()));
+    const change = { prefix: 'slow/', isRemoval: false, rateBytesPerSecond: 1024 };
+    const task = changeTask({ kind: 'change-quota', change }, unchanged);
+    await cluster.run(taskRunner(cluster.replica(cluster.proposer)).run(task, internalCall()));
+    const lock = (name: string) =>
+      table.call(LockService.lock, { name: Buffer.from(name), lease: holder }, contextOf());
+    const long = 'x'.repeat(5000);
+    await cluster.run(lock(`slow/first-${long}`));
+    let isThrottled = true;
+    void lock(`slow/second-${long}`)
+      .catch(textOf)
+      .then(() => (isThrottled = false));
+    await cluster.pass(100);
+    for (let round = 0; round < 4; round += 1)
+      await cluster.run(
+        Promise.all(Array.from({ length: 300 }, (_, index) => lock(`other/${round}-${index}`))),
+      );
+    expect(isThrottled).to.equal(true);
   });
 });
