@@ -4,35 +4,40 @@
  */
 
 import { existsSync } from 'node:fs';
-import { AuthService, MaintenanceService } from '../../gen/etcdserverpb/rpc.js';
+import { tmpdir } from 'node:os';
+import { dirname } from 'node:path';
+import { MaintenanceService } from '../../gen/etcdserverpb/rpc.js';
 import type { ApplyResponse } from '../../gen/synod/admin/v1/admin.js';
-import type { ReadableFile } from '../etcd-data/bolt-reader.js';
-import { withFile, writeVerified } from '../etcd-data/file.js';
-import { readBack } from '../etcd-data/save.js';
-import { streamCall } from '../rpc/channel.js';
-import type { OpenFile } from '../runtime/files.js';
+import type { Auth } from '../state/auth/auth.js';
 import { holdsLeases } from '../state/changeover.js';
 import type { FreezeAction } from '../state/import-steps.js';
 import { clearAlarm, foreignAlarm, hasAlarm, rejectsWrites } from './alarm.js';
+import { savedSnapshot, saveSnapshot, trySnapshot, type SnapshotContents } from './back-snapshot.js';
 import { compareKeys } from './compare.js';
 import { importStateOf, sendStep, type Clusters } from './copy.js';
-import { MigrationError, poll, withOwnSignal, type Endpoints } from './endpoints.js';
-import { compareLeases, keepLeasesAlive } from './leases.js';
+import { MigrationError, Mismatch, poll, Refusal, withOwnSignal, type Endpoints } from './endpoints.js';
+import { LeaseKeeper } from './leases.js';
+import { clusterIdOf, leaseIdsOf, overdueLeases, respondingClusters, revisionOf } from './reads.js';
 import type { Rehearsal } from './rehearsal.js';
 import {
-  clusterIdOf,
-  grantedSecondsOf,
-  headerOf,
-  leaseIdsOf,
-  overdueLeases,
-  respondingClusters,
-  revisionOf,
-} from './reads.js';
-import { withSnapshot } from './source.js';
+  authDifference,
+  checkOneCluster,
+  clientUrlsOf,
+  leaseDifference,
+  lineageOf,
+  unnamedMembers,
+  type ConnectToMember,
+} from './restored.js';
 
 export interface ReturnOptions extends Clusters {
   /** The member id that this run invents for the alarm, unless Synod is already frozen. */
   readonly alarmId: string;
+  /** Those of `etcd`. */
+  readonly urls: readonly string[];
+  readonly acceptsLoss: boolean;
+  readonly connect: ConnectToMember;
+  /** Returns why an etcd with these users would refuse this run. */
+  readonly loginObstacle: (auth: Auth) => Promise<string | undefined>;
   readonly onNote: (text: string) => void;
 }
 
@@ -49,6 +54,18 @@ export interface Returned {
 
 const etcdResponds = 'a server responds at --to; stop it first';
 
+const choices =
+  'To keep etcd as it is, run the command with --snapshot and --accept-loss, which hands over without equal stores. To discard its changes, stop etcd, and either restore it again or run --abort --accept-loss';
+
+/** The restored etcd is no longer what the snapshot has. */
+class Divergence extends Refusal {}
+
+const recordedLossCharacters = 2000;
+
+/** etcd rejects a password with the last one. No wait would change these. */
+const loginCodes: readonly unknown[] = ['UNAUTHENTICATED', 'PERMISSION_DENIED', 'INVALID_ARGUMENT'];
+const defaultQuotaBytes = 2 * 2 ** 30;
+
 function obstaclesOf(state: ApplyResponse): string[] {
   return [
     ...(state.canFence ? [] : ['a freeze needs state version 16; upgrade all replicas of Synod']),
@@ -62,10 +79,25 @@ function obstaclesOf(state: ApplyResponse): string[] {
 const standingOf = ({ freeze }: ApplyResponse): ReturnStanding =>
   freeze === undefined ? 'open' : freeze.successorClusterId === undefined ? 'frozen' : 'handed-over';
 
-async function namesOf(cluster: Endpoints): Promise<string> {
-  const { users } = await cluster.call(AuthService.userList, {});
-  const { roles } = await cluster.call(AuthService.roleList, {});
-  return JSON.stringify([users.toSorted(), roles.toSorted()]);
+/** What does not return, and what the restored etcd needs. */
+function notesOf(state: ApplyResponse, saved: SnapshotContents | undefined): string[] {
+  const notes = [
+    "the pause also includes the restore by etcd's tool, and the start of etcd",
+    'sessions and login tokens do not return: a write that a client retries across the pause can run twice',
+  ];
+  if (state.hasAccessFile)
+    notes.push('the users of the access file do not return, and etcd admits their clients by its own rules');
+  if (state.quotaCount > 0) notes.push(`the quotas of ${state.quotaCount} prefixes do not return`);
+  if (saved === undefined) return notes;
+  if (saved.bytes > defaultQuotaBytes / 2)
+    notes.push(`start etcd with a --quota-backend-bytes well above ${saved.bytes}`);
+  if (saved.auth.isEnabled)
+    notes.push('etcd before 3.5.36 lets any user change users and roles until the handover');
+  if (saved.auth.users.size + saved.auth.roles.size > 0)
+    notes.push('with etcd 3.4, the pause also includes a download of its snapshot, to compare the users');
+  if ([...saved.grantedSeconds.keys()].some((id) => id.startsWith('-')))
+    notes.push('etcd 3.4 drops the leases with negative ids; revoke them, or return to a later version');
+  return notes;
 }
 
 export class Return {
@@ -74,71 +106,79 @@ export class Return {
 
   constructor(private readonly options: ReturnOptions) {}
 
-  /** Returns when etcd accepts writes. After the handover of an earlier run, only etcd's revision is known. @throws MigrationError */
+  /**
+   * Returns when etcd accepts writes. After the handover of an earlier run, and if the stores differ, only etcd's revision is known.
+   * @throws MigrationError
+   */
   async run(path: string): Promise<Returned | Pick<Returned, 'revision'>> {
     const { etcd, synod } = this.options;
     const found = await this.#state();
-    if (found.freeze?.successorClusterId !== undefined) {
-      await this.#release(found.freeze.alarmId, found.freeze.successorClusterId);
-      return { revision: await revisionOf(etcd) };
-    }
-    const alarmId = await this.#freezeAndSave(found, path);
-    const grantedSeconds = await grantedSecondsOf(synod, await leaseIdsOf(synod));
-    return withOwnSignal(etcd.signal, async (signal) => {
-      await this.#awaitAlarm(etcd, alarmId);
-      void keepLeasesAlive(etcd, grantedSeconds, 0, signal);
-      for (const member of etcd.members) await this.#awaitAlarm(member, alarmId);
-      const { revision, keys, successorClusterId } = await this.#compare(alarmId, grantedSeconds);
-      const ended = await overdueLeases(etcd, grantedSeconds.keys());
+    if (found.freeze?.successorClusterId !== undefined)
+      return this.#finish(found.freeze.alarmId, found.freeze.successorClusterId, path);
+    await this.#checkBeforeFreeze(found, path);
+    // etcd starts each lease anew, and cannot do that before the freeze.
+    const freshMs = found.freeze === undefined ? performance.now() : -Infinity;
+    const { alarmId, saved } = await this.#freezeAndSave(found, path);
+    const keeper = new LeaseKeeper(etcd, saved.grantedSeconds, freshMs);
+    return withOwnSignal(synod.signal, async (signal) => {
+      await this.#awaitRestore(alarmId, saved, () => Promise.resolve([etcd]));
+      void keeper.run(0, signal);
+      const members = await this.#awaitRestore(alarmId, saved, () => this.#allMembers(alarmId));
+      await checkOneCluster(members);
+      const keys = await this.#compareOrAccept(members, alarmId, saved);
+      const revision = await revisionOf(etcd);
+      const successorClusterId = await clusterIdOf(etcd);
       await this.#send(0, { kind: 'hand-over', alarmId, successorClusterId });
-      await this.#release(alarmId, successorClusterId);
-      return { revision, keys, leases: grantedSeconds.size, endedLeases: ended.length };
+      await this.#release(alarmId, successorClusterId, keys === undefined ? undefined : saved.auth);
+      if (keys === undefined) return { revision };
+      // The pause has ended, and these calls take a time that grows with the leases.
+      await keeper.renewDue(signal);
+      const ended = await overdueLeases(etcd, keeper.doubtful());
+      return { revision, keys, leases: saved.grantedSeconds.size, endedLeases: ended.length };
     });
   }
 
-  /** Opens Synod again, and returns its revision. @throws MigrationError */
-  async abort(): Promise<number> {
-    const { freeze } = await this.#state();
+  /** Opens Synod again. Returns its revision, and the loss that the operator has accepted. @throws MigrationError */
+  async abort(): Promise<{ revision: number; loss: string | undefined }> {
+    const { etcd, synod, acceptsLoss } = this.options;
+    const found = await this.#state();
     if (this.standing === 'handed-over') throw new MigrationError('it is too late to abort');
-    if (freeze !== undefined) {
+    const { urls = [], loss } = found.freeze?.restored ?? {};
+    if (found.freeze !== undefined) {
       // A fenced etcd still serves reads and renews leases, and someone may have disarmed it.
-      await this.#checkNoEtcd();
-      await this.#thaw(freeze.alarmId);
+      const members = [...etcd.members, ...(await this.#recordedMembers(urls))];
+      const responses = await Promise.all(members.map((member) => respondingClusters(member, true)));
+      const responding = members.find((_, index) => responses[index]?.length !== 0);
+      if (responding !== undefined) await this.#refuseAbort(responding, found.freeze.alarmId);
+      if (loss !== undefined && !acceptsLoss)
+        throw new Refusal(`an earlier command has found that ${loss}. ${choices}`);
+      await this.#thaw(found.freeze.alarmId);
     }
-    return revisionOf(this.options.synod);
+    return { revision: await revisionOf(synod), loss };
   }
 
   /** Times the steps that the command takes within the pause. Changes neither cluster. */
-  async rehearse(): Promise<Rehearsal> {
-    const { etcd, synod } = this.options;
+  async rehearse(path: string | undefined): Promise<Rehearsal> {
+    const { synod } = this.options;
     const state = await this.#state();
-    const obstacles = obstaclesOf(state);
-    if (state.freeze !== undefined) obstacles.push('Synod is already frozen');
-    else if ((await respondingClusters(etcd, true)).length > 0) obstacles.push(etcdResponds);
-    const notes = [
-      "the pause also includes the restore by etcd's tool, and the start of etcd",
-      'sessions and login tokens do not return: a write that a client retries across the pause can run twice',
-      ...(state.hasAccessFile
-        ? ['the users of the access file do not return, and etcd admits their clients by its own rules']
-        : []),
-      ...(state.quotaCount > 0 ? [`the quotas of ${state.quotaCount} prefixes do not return`] : []),
-    ];
-    if (state.hasShards || state.freeze !== undefined) return { figures: {}, obstacles, notes };
+    if (state.freeze !== undefined) {
+      const obstacles = [...obstaclesOf(state), 'Synod is already frozen'];
+      return { figures: {}, obstacles, notes: notesOf(state, undefined) };
+    }
+    const obstacles = await this.#obstacles(state, path);
+    if (state.hasShards) return { figures: {}, obstacles, notes: notesOf(state, undefined) };
     const startMs = performance.now();
-    const snapshotBytes = await withSnapshot(
-      synod,
-      () => undefined,
-      ({ bolt }) => Promise.resolve(bolt.usedBytes),
-    );
+    const saved = await trySnapshot(synod, path === undefined ? tmpdir() : dirname(path));
     const savedMs = performance.now();
     const revision = await revisionOf(synod);
     const keys = await compareKeys(synod, synod, revision);
-    const leases = (await grantedSecondsOf(synod, await leaseIdsOf(synod))).size;
-    const times = {
-      saveMs: Math.round(savedMs - startMs),
-      compareMs: Math.round(performance.now() - savedMs),
-    };
-    return { figures: { revision, keys, leases, snapshotBytes, ...times }, obstacles, notes };
+    const leases = (await leaseIdsOf(synod)).size;
+    const saveMs = Math.round(savedMs - startMs);
+    const compareMs = Math.round(performance.now() - savedMs);
+    const loginObstacle = await this.options.loginObstacle(saved.auth);
+    if (loginObstacle !== undefined) obstacles.push(loginObstacle);
+    const figures = { revision, keys, leases, snapshotBytes: saved.bytes, saveMs, compareMs };
+    return { figures, obstacles, notes: notesOf(state, saved) };
   }
 
   async #state(): Promise<ApplyResponse> {
@@ -159,86 +199,207 @@ export class Return {
     }
   }
 
-  /** Returns the id of the alarm. If the first snapshot fails, no etcd can have it, so Synod thaws. */
-  async #freezeAndSave(found: ApplyResponse, path: string): Promise<string> {
-    const { synod, alarmId: ownId, onNote } = this.options;
-    const [obstacle] = obstaclesOf(found);
+  /** What forbids a freeze of an open Synod. */
+  async #obstacles(state: ApplyResponse, path: string | undefined): Promise<string[]> {
+    const obstacles = obstaclesOf(state);
+    if (path !== undefined && existsSync(path)) obstacles.push(`${path} already exists; choose another name`);
+    if ((await respondingClusters(this.options.etcd, true)).length > 0) obstacles.push(etcdResponds);
+    return obstacles;
+  }
+
+  /** Makes the checks of a dry run. Only a snapshot shows the users that etcd will have, and whether the disk has room. */
+  async #checkBeforeFreeze(found: ApplyResponse, path: string): Promise<void> {
+    if (found.freeze !== undefined) return;
+    const [obstacle] = await this.#obstacles(found, path);
     if (obstacle !== undefined) throw new MigrationError(obstacle);
-    if (found.freeze === undefined) {
-      if (existsSync(path)) throw new MigrationError(`${path} already exists; choose another name`);
-      await this.#checkNoEtcd();
-    }
+    const { auth } = await trySnapshot(this.options.synod, dirname(path));
+    const loginObstacle = await this.options.loginObstacle(auth);
+    if (loginObstacle !== undefined) throw new MigrationError(loginObstacle);
+  }
+
+  /** If the first snapshot fails, no etcd can have it, so Synod thaws. */
+  async #freezeAndSave(
+    found: ApplyResponse,
+    path: string,
+  ): Promise<{ alarmId: string; saved: SnapshotContents }> {
+    const { synod, alarmId: ownId, onNote } = this.options;
     const { freeze } = await this.#send(found.lastStep + 1, { kind: 'freeze', alarmId: ownId });
     if (freeze === undefined) throw new MigrationError('another command has thawed Synod');
-    try {
-      await this.#save(path, freeze.alarmId);
-    } catch (error) {
-      if (freeze.alarmId === ownId && !synod.signal.aborted) await this.#thaw(ownId);
+    const { alarmId } = freeze;
+    if (alarmId === ownId) await this.#record(alarmId, this.options.urls);
+    const saved = await saveSnapshot(synod, path, alarmId).catch(async (error: unknown) => {
+      if (alarmId === ownId && !synod.signal.aborted) await this.#thaw(ownId);
       throw error;
-    }
-    onNote(`Synod is frozen: restore ${path} with etcd's own etcdutl on each member, and start etcd`);
-    return freeze.alarmId;
-  }
-
-  /** Keeps the file of an earlier run, which may already be restored. */
-  async #save(path: string, alarmId: string): Promise<void> {
-    const { synod } = this.options;
-    const { signal } = synod;
-    const verify = async (file: ReadableFile): Promise<void> => {
-      const { database } = await readBack(file, signal);
-      if (!(await database.alarmIds()).includes(alarmId))
-        throw new MigrationError(`${path} is not a snapshot of this freeze`);
-    };
-    if (existsSync(path)) return withFile(path, verify);
-    return synod.retry(async (channel) => {
-      // The call for a snapshot reports an expired token less clearly.
-      await headerOf(synod);
-      const write = async (handle: OpenFile): Promise<void> => {
-        for await (const { blob } of streamCall(channel, MaintenanceService.snapshot)({}, { signal }))
-          await handle.appendFile(blob);
-      };
-      await writeVerified(path, write, verify);
     });
+    const loginObstacle = alarmId === ownId ? undefined : await this.options.loginObstacle(saved.auth);
+    if (loginObstacle !== undefined && !this.options.acceptsLoss) throw new MigrationError(loginObstacle);
+    onNote(`Synod is frozen: restore ${path} with etcd's own etcdutl on each member, and start etcd`);
+    return { alarmId, saved };
   }
 
-  /** Only a member that was restored from a snapshot of this freeze has its alarm. */
-  async #awaitAlarm(etcd: Endpoints, alarmId: string): Promise<void> {
+  /** Lets a later command know the restored etcd, whatever its `--to` is, and although that etcd has stopped. */
+  async #record(alarmId: string, seenUrls: readonly string[], seenLoss?: string): Promise<void> {
+    const { canWatch, freeze } = await this.#state();
+    if (!canWatch) return;
+    const urls = new Set(freeze?.restored?.urls);
+    const knownCount = urls.size;
+    for (const url of seenUrls) if ((await this.options.connect(url)) !== undefined) urls.add(url);
+    if (urls.size === knownCount && seenLoss === undefined) return;
+    const restored = { urls: [...urls], loss: seenLoss?.slice(0, recordedLossCharacters) };
+    await sendStep(this.options, 0, { kind: 'observe-restored', alarmId, restored });
+  }
+
+  /** @throws Refusal if the flags do not allow a call to one */
+  async #recordedMembers(recordedUrls: readonly string[]): Promise<Endpoints[]> {
+    const { connect, urls, acceptsLoss } = this.options;
+    const members: Endpoints[] = [];
+    for (const url of recordedUrls.filter((recorded) => !urls.includes(recorded))) {
+      const member = await connect(url);
+      if (member !== undefined) members.push(member);
+      else if (!acceptsLoss)
+        throw new Refusal(`etcd at ${url} cannot be checked; give the flags for etcd that the freeze had`);
+    }
+    return members;
+  }
+
+  async #allMembers(alarmId: string): Promise<Endpoints[]> {
+    const { etcd, connect } = this.options;
+    // A member announces its URLs only when it has started.
+    await this.#record(alarmId, await clientUrlsOf(etcd));
+    return [...etcd.members, ...(await unnamedMembers(etcd, connect))];
+  }
+
+  /**
+   * Waits until each member has the alarm, which only a snapshot of this freeze contains, or accepts writes. An etcd that another alarm
+   * fences does no harm, so the operator can replace it meanwhile.
+   */
+  async #awaitRestore(
+    alarmId: string,
+    saved: SnapshotContents,
+    find: () => Promise<Endpoints[]>,
+  ): Promise<Endpoints[]> {
     const { synod, onNote } = this.options;
-    const isThawed = async (): Promise<boolean> => (await this.#state()).freeze?.alarmId !== alarmId;
+    let members: Endpoints[] = [];
+    let refusal: MigrationError | undefined;
     const check = async (): Promise<boolean> => {
-      if ((await isThawed()) || (await hasAlarm(etcd, alarmId))) return true;
-      throw new MigrationError(`${etcd.name} was not restored from this snapshot, or its alarm was disarmed`);
+      try {
+        await this.#checkFrozen(alarmId);
+        members = await find();
+        for (const member of members)
+          if (!(await hasAlarm(member, alarmId)) && (await rejectsWrites(member)))
+            throw new MigrationError(`${member.name} was not restored from this snapshot`);
+      } catch (error) {
+        if (!(error instanceof MigrationError)) throw error;
+        if (!(error instanceof Refusal) && !loginCodes.includes(error.code)) throw error;
+        refusal = error;
+      }
+      return true;
     };
     await poll(check, (text) => onNote(`waiting: ${text}`), synod.signal);
-    if (await isThawed()) throw new MigrationError('another command has thawed Synod');
+    if (refusal !== undefined) throw refusal;
+    if (!this.options.acceptsLoss) await this.#checkFenced(members, alarmId, saved);
+    return members;
   }
 
-  /** A restore can bump the revision, so each cluster is read at its own. */
-  async #compare(
-    alarmId: string,
-    grantedSeconds: ReadonlyMap<string, number>,
-  ): Promise<{ revision: number; keys: number; successorClusterId: string }> {
-    const { etcd, synod } = this.options;
-    const { clusterId, revision } = await headerOf(etcd);
-    if (revision < (await revisionOf(synod)))
-      throw new MigrationError('etcd has a lower revision than Synod');
-    const keys = await compareKeys(etcd, synod, 0);
-    await compareLeases(etcd, grantedSeconds, [...grantedSeconds.keys()]);
-    if ((await namesOf(synod)) !== (await namesOf(etcd)))
-      throw new MigrationError('the clusters have different users or roles');
-    for (const member of etcd.members) {
-      const header = await headerOf(member);
-      if (header.clusterId !== clusterId || header.revision !== revision)
-        throw new MigrationError('the members of etcd differ; restore all with the same flags');
+  async #checkFrozen(alarmId: string): Promise<void> {
+    const { freeze } = await this.#state();
+    if (freeze?.alarmId !== alarmId) throw new Refusal('another command has thawed Synod');
+    if (freeze.successorClusterId !== undefined) throw new Refusal('another command has handed over');
+  }
+
+  /** On older versions of etcd, the alarm NOSPACE replaces the effect of the listed one. @throws Refusal if a member accepts writes */
+  async #checkFenced(members: readonly Endpoints[], alarmId: string, saved: SnapshotContents): Promise<void> {
+    for (const member of members) {
+      if (await rejectsWrites(member)) continue;
+      await this.#checkFrozen(alarmId);
+      const cause = (await hasAlarm(member, alarmId))
+        ? 'the alarm NOSPACE has replaced its fence, so it needs a higher --quota-backend-bytes'
+        : 'its alarm was disarmed';
+      throw await this.#divergence(member, alarmId, saved.revision, `etcd accepts writes, because ${cause}`);
     }
+  }
+
+  /** Records the writes that only etcd has. @throws Refusal if that etcd is not restored from this freeze at all */
+  async #divergence(
+    member: Endpoints,
+    alarmId: string,
+    frozenRevision: number,
+    cause: string,
+  ): Promise<Divergence> {
+    const { hasOwnWrites, text } = await lineageOf(member, this.options.synod, frozenRevision);
+    await this.#record(alarmId, await clientUrlsOf(member), hasOwnWrites ? text : undefined);
+    return new Divergence(`${cause}; ${text}. ${choices}`);
+  }
+
+  /** Returns the number of keys; undefined if the operator accepts that the stores differ. @throws MigrationError */
+  async #compareOrAccept(
+    members: readonly Endpoints[],
+    alarmId: string,
+    saved: SnapshotContents,
+  ): Promise<number | undefined> {
+    const { synod, acceptsLoss, onNote } = this.options;
+    try {
+      const keys = await this.#compare(members, alarmId, saved);
+      const loss = (await this.#state()).freeze?.restored?.loss;
+      if (loss === undefined || acceptsLoss) return keys;
+      throw new Refusal(
+        `an earlier command has found that ${loss}; this etcd lacks those writes. Start the earlier one again, or discard them with --accept-loss`,
+      );
+    } catch (error) {
+      if (!(error instanceof Divergence) || !acceptsLoss) throw error;
+      // The flag does not accept a member that provably lacks writes of Synod.
+      for (const member of members) await lineageOf(member, synod, saved.revision);
+      onNote(`warning: ${error.message.replace(`. ${choices}`, '')}`);
+      return undefined;
+    }
+  }
+
+  /** Returns the number of keys. @throws MigrationError */
+  async #compare(members: readonly Endpoints[], alarmId: string, saved: SnapshotContents): Promise<number> {
+    const { etcd, synod } = this.options;
+    const revision = await revisionOf(etcd);
+    const diverged = (cause: string): Promise<Refusal> =>
+      this.#divergence(etcd, alarmId, saved.revision, cause);
+    if (revision < saved.revision) throw await diverged('etcd has a lower revision than Synod');
+    // A restore can bump the revision, so each cluster is read at its own.
+    const keys = await compareKeys(etcd, synod, 0).catch(async (error: unknown) => {
+      throw error instanceof Mismatch ? await diverged(error.message) : error;
+    });
+    const difference = (await leaseDifference(etcd, saved)) ?? (await authDifference(etcd, saved.auth));
+    await this.#checkFenced(members, alarmId, saved);
+    if (difference !== undefined) throw await diverged(difference);
+    for (const member of members)
+      if ((await revisionOf(member)) !== revision)
+        throw new MigrationError('the members of etcd differ; restore all with the same flags');
     const problem = await foreignAlarm(etcd, alarmId);
     if (problem !== undefined) throw new MigrationError(problem);
-    if (!(await rejectsWrites(etcd)))
-      throw new MigrationError('etcd accepts writes; was its alarm disarmed?');
-    return { revision: Number(revision), keys, successorClusterId: String(clusterId) };
+    return keys;
   }
 
-  async #release(alarmId: string, successorClusterId: string): Promise<void> {
+  /** Continues after the handover of an earlier run. Any etcd with the same peers has the id of the successor, even an empty one. */
+  async #finish(
+    alarmId: string,
+    successorClusterId: string,
+    path: string,
+  ): Promise<Pick<Returned, 'revision'>> {
+    const { etcd, acceptsLoss } = this.options;
+    const frozenRevision = await this.#frozenRevision();
+    for (const member of etcd.members) {
+      if ((await clusterIdOf(member)) !== successorClusterId)
+        throw new MigrationError(
+          `--to does not lead to the cluster of the handover, whose id is ${successorClusterId}`,
+        );
+      if ((await revisionOf(member)) < frozenRevision)
+        throw new MigrationError(`${member.name} lacks writes of Synod; restore it from the snapshot`);
+    }
+    const checksUsers = !acceptsLoss && (await hasAlarm(etcd, alarmId));
+    const saved = checksUsers ? await savedSnapshot(path, alarmId, etcd.signal) : undefined;
+    await this.#release(alarmId, successorClusterId, saved?.auth);
+    return { revision: await revisionOf(etcd) };
+  }
+
+  /** @param expected the users, which could still change between the comparison and the end of the alarm */
+  async #release(alarmId: string, successorClusterId: string, expected: Auth | undefined): Promise<void> {
     const { etcd } = this.options;
     if ((await clusterIdOf(etcd)) !== successorClusterId)
       throw new MigrationError(
@@ -247,6 +408,9 @@ export class Return {
     await clearAlarm(etcd, alarmId);
     const problem = await foreignAlarm(etcd);
     if (problem !== undefined) throw new MigrationError(problem);
+    const difference = expected && (await authDifference(etcd, expected));
+    if (difference !== undefined)
+      throw new MigrationError(`during the handover, ${difference}. Check etcd's users and roles`);
   }
 
   async #thaw(alarmId: string): Promise<void> {
@@ -254,8 +418,25 @@ export class Return {
     if (this.standing !== 'open') throw new MigrationError('another command has frozen Synod again');
   }
 
-  async #checkNoEtcd(): Promise<void> {
-    if ((await respondingClusters(this.options.etcd, true)).length > 0)
-      throw new MigrationError(etcdResponds);
+  /** Only the run of the last freeze can read Synod's keys. */
+  async #frozenRevision(): Promise<number> {
+    const { header } = await this.options.synod.call(MaintenanceService.status, {});
+    return Number(header?.revision ?? 0n);
+  }
+
+  /** Says what would be lost with a responding etcd. @throws MigrationError always */
+  async #refuseAbort(member: Endpoints, alarmId: string): Promise<never> {
+    const responds = `${member.name} responds`;
+    // A member without a majority cannot be read, and its status has what it has applied.
+    const { header } = await member.call(MaintenanceService.status, {});
+    const frozenRevision = await this.#frozenRevision();
+    if (Number(header?.revision ?? 0n) <= frozenRevision) throw new Refusal(`${responds}; stop it first`);
+    const { lastStep, freeze } = await this.#state();
+    if (freeze?.alarmId !== alarmId) throw new Refusal('another command has thawed Synod');
+    await this.#send(lastStep + 1, { kind: 'freeze', alarmId });
+    const isFenced = (await hasAlarm(member, alarmId)) && (await rejectsWrites(member));
+    const divergence = await this.#divergence(member, alarmId, frozenRevision, responds);
+    const hasLoss = (await this.#state()).freeze?.restored?.loss !== undefined;
+    throw isFenced && !hasLoss ? new Refusal(`${responds}; stop it first`) : divergence;
   }
 }

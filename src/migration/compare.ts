@@ -49,6 +49,23 @@ class Reader {
     return kvs.filter(({ key }) => key.compare(end) < 0);
   }
 
+  /** As `keysBetween`. A restored etcd can have a key that exceeds its limit for requests, so the read then begins at a prefix of it. */
+  async keysFromAnyKey(start: Buffer, end: Buffer, limit: number): Promise<KeyValue[]> {
+    try {
+      return await this.keysBetween(start, end, limit);
+    } catch (error) {
+      const isTooLarge = error instanceof MigrationError && error.code === 'RESOURCE_EXHAUSTED';
+      if (!isTooLarge || start.length <= mostBoundsBytes) throw error;
+    }
+    const prefix = start.subarray(0, mostBoundsBytes);
+    for (let skipped = 0; ;) {
+      const kvs = await this.keysBetween(prefix, end, skipped + limit);
+      const earlier = kvs.filter(({ key }) => key.compare(start) < 0).length;
+      if (earlier <= skipped) return kvs.slice(earlier);
+      skipped = earlier;
+    }
+  }
+
   async *pages(): AsyncGenerator<RangeResponse> {
     let key: Buffer = zeroByte;
     let limit = firstPageKeys;
@@ -116,7 +133,7 @@ export async function compareKeys(
       const part = takePart(kvs, reader.responseBytes);
       const last = part.at(-1);
       const end = last === undefined || (kvs.length === 0 && !more) ? zeroByte : after(last);
-      const key = difference(await reader.keysBetween(start, end, part.length + 1), part);
+      const key = difference(await reader.keysFromAnyKey(start, end, part.length + 1), part);
       if (key !== undefined) {
         const place = revision === 0 ? '' : ` in revision ${revision}`;
         throw new Mismatch(`the clusters differ at the key ${JSON.stringify(key.toString())}${place}`);

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Metadata } from '@grpc/grpc-js';
+import { Metadata, type Client } from '@grpc/grpc-js';
 import { LeaseService } from '../../gen/etcdserverpb/rpc.js';
 import { leasesInSteps } from '../etcd-data/database.js';
 import { duplexCall } from '../rpc/channel.js';
@@ -54,7 +54,7 @@ export class CopiedLeases {
 }
 
 /** @param checked the leases whose time to live is read too @throws MigrationError unless the cluster has exactly the expected leases */
-export async function compareLeases(
+async function compareLeases(
   cluster: Endpoints,
   expectedSeconds: ReadonlyMap<string, number>,
   checked: readonly string[],
@@ -71,43 +71,93 @@ export async function compareLeases(
 /** A fenced etcd never responds to the renewal of an overdue lease. */
 const renewalLimitMs = 1000;
 const roundMs = 250;
-
-function renew(etcd: Endpoints, id: string): Promise<void> {
-  const requests = [{ ID: BigInt(id) }];
-  return etcd.retry(async (channel) => {
-    const method = LeaseService.leaseKeepAlive;
-    const responses = duplexCall(channel, method, requests, new Metadata(), etcd.signal, renewalLimitMs);
-    await responses.next();
-    await responses.return(undefined);
-  });
-}
+const renewalStreams = 64;
 
 /**
- * Renews the leases of a fenced etcd until the signal aborts. Their clients may be unable to, and etcd revokes an overdue lease as soon as
- * its alarm is cleared. A failure only loses a lease, so it is ignored.
+ * Renews the leases of a fenced etcd. Their clients may be unable to, and etcd revokes an overdue lease as soon as its alarm is cleared.
+ * A failure only loses a lease, so it is ignored.
  */
-export async function keepLeasesAlive(
+export class LeaseKeeper {
+  readonly #triedMs = new Map<string, number>();
+  readonly #renewedMs = new Map<string, number>();
+
+  /** @param freshMs a time at or after which each lease had its full time to live */
+  constructor(
+    private readonly etcd: Endpoints,
+    private readonly grantedSeconds: ReadonlyMap<string, number>,
+    private readonly freshMs = -Infinity,
+  ) {}
+
+  /** Ends only with the signal. */
+  async run(delayMs: number, signal: AbortSignal): Promise<void> {
+    try {
+      await sleep(delayMs, undefined, { signal });
+      for (;;) {
+        await this.renewDue(signal);
+        await sleep(roundMs, undefined, { signal });
+      }
+    } catch {
+      // Only the signal ends the loop.
+    }
+  }
+
+  /** Renews those that have used a quarter of their time, the shortest first. */
+  async renewDue(signal: AbortSignal): Promise<void> {
+    const due = this.#olderThan(1 / 4, this.#triedMs).sort(([, one], [, other]) => one - other);
+    const batches = Array.from({ length: renewalStreams }, (): string[] => []);
+    for (const [index, [id]] of due.entries()) batches[index % renewalStreams]?.push(id);
+    const withoutRetries = this.etcd.until(signal, 0);
+    await forEachConcurrently(batches, async (ids) => {
+      while (ids.length > 0) {
+        signal.throwIfAborted();
+        await withoutRetries.retry((channel) => this.#renew(channel, ids, signal)).catch(() => undefined);
+      }
+    });
+  }
+
+  /** The leases that may be overdue. All others are known to be alive. */
+  doubtful(): string[] {
+    return this.#olderThan(1, this.#renewedMs).map(([id]) => id);
+  }
+
+  #olderThan(share: number, sinceMs: ReadonlyMap<string, number>): [id: string, seconds: number][] {
+    const nowMs = performance.now();
+    return [...this.grantedSeconds].filter(
+      ([id, seconds]) => (sinceMs.get(id) ?? this.freshMs) + 1000 * seconds * share <= nowMs,
+    );
+  }
+
+  /** Renews on one stream, which costs far less than a call for each. Removes the ids that it has tried, and ends at the first failure. */
+  async #renew(channel: Client, ids: string[], signal: AbortSignal): Promise<void> {
+    const sentMs = performance.now();
+    const requests = ids.map((id) => ({ ID: BigInt(id) }));
+    const takeNext = (): void => {
+      const id = ids.shift();
+      if (id !== undefined) this.#triedMs.set(id, sentMs);
+    };
+    if (requests.length === 0) return;
+    const stalled = new AbortController();
+    const timer = setTimeout(() => stalled.abort(), renewalLimitMs);
+    const method = LeaseService.leaseKeepAlive;
+    const either = AbortSignal.any([signal, stalled.signal]);
+    try {
+      for await (const { ID, TTL } of duplexCall(channel, method, requests, new Metadata(), either)) {
+        timer.refresh();
+        if (TTL > 0n) this.#renewedMs.set(String(ID), sentMs);
+        takeNext();
+        if (ids.length === 0) return;
+      }
+    } finally {
+      clearTimeout(timer);
+      takeNext();
+    }
+  }
+}
+
+/** Renews the leases of a fenced etcd until the signal aborts. */
+export const keepLeasesAlive = (
   etcd: Endpoints,
   grantedSeconds: ReadonlyMap<string, number>,
   delayMs: number,
   signal: AbortSignal,
-): Promise<void> {
-  const withoutRetries = etcd.until(signal, 0);
-  const dueMs = new Map<string, number>();
-  try {
-    await sleep(delayMs, undefined, { signal });
-    for (;;) {
-      const nowMs = performance.now();
-      const due = [...grantedSeconds].filter(([id]) => (dueMs.get(id) ?? 0) <= nowMs);
-      due.sort(([, one], [, other]) => one - other);
-      await forEachConcurrently(due, async ([id, seconds]) => {
-        signal.throwIfAborted();
-        dueMs.set(id, performance.now() + (1000 * seconds) / 4);
-        await renew(withoutRetries, id).catch(() => undefined);
-      });
-      await sleep(roundMs, undefined, { signal });
-    }
-  } catch {
-    // Only the signal ends the loop.
-  }
-}
+): Promise<void> => new LeaseKeeper(etcd, grantedSeconds).run(delayMs, signal);

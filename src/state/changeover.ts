@@ -27,6 +27,7 @@ export type {
   ImportReport,
   ImportSource,
   RelayRoute,
+  RestoredEtcd,
 } from '../../gen/synod/admin/v1/admin.js';
 
 interface WithChangeover {

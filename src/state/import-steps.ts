@@ -7,6 +7,7 @@ import {
   type ImportClaim,
   type ImportReport,
   type RelayRoute,
+  type RestoredEtcd,
 } from './changeover.js';
 import { highestRequestLimits, restoredRevisionLimit } from './limits.js';
 import type { ImportedChange } from './mvcc/import.js';
@@ -53,6 +54,7 @@ export type ImportAction =
 /** See freeze.ts. */
 export type FreezeAction =
   | { readonly kind: 'freeze'; readonly alarmId: string }
+  | { readonly kind: 'observe-restored'; readonly alarmId: string; readonly restored: RestoredEtcd }
   | { readonly kind: 'thaw'; readonly alarmId: string }
   | { readonly kind: 'hand-over'; readonly alarmId: string; readonly successorClusterId: string };
 
@@ -63,7 +65,10 @@ export function isStepOf(
 ): boolean {
   const { kind } = action;
   if (kind === 'begin' || kind === 'changes' || kind === 'leases' || kind === 'finish') return true;
-  const isWatching = kind === 'observe' || (kind === 'open-relay' && action.route !== undefined);
+  const isWatching =
+    kind === 'observe' ||
+    kind === 'observe-restored' ||
+    (kind === 'open-relay' && action.route !== undefined);
   return isWatching ? version.watchesFences : version.hasChangeovers;
 }
 
@@ -123,6 +128,10 @@ export function importStepProblem({ run, action }: ImportStep): string | undefin
       return action.alarmId === '0' ? 'the alarm has the id 0' : undefined;
     case 'freeze':
       return action.alarmId === '0' ? 'the alarm has the id 0' : undefined;
+    case 'observe-restored':
+      return [...action.restored.urls, action.restored.loss].join().length > textLimitCharacters
+        ? 'the description of the restored cluster is too long'
+        : undefined;
     case 'observe':
       return (action.loss ?? '').length > textLimitCharacters
         ? 'the description of the loss is too long'

@@ -91,8 +91,9 @@ describe('three control plane nodes of kubeadm under writes', function () {
   });
 
   it('move back to etcd', async () => {
+    await onAll('Prepare etcd');
+    // The nodes share /root, so the snapshot needs no copy.
     await onFirst('Freeze Synod', waiting('--snapshot', 'return', /Synod is frozen/));
-    await onAll('Restore etcd');
     await expectSuccess('return');
     await writers!.expectAllWrites('way back');
     await inTurn('Remove Synod');

@@ -629,7 +629,7 @@ export const describeFence = (version: string, program: readonly string[], resto
           clearInterval(renewals),
         );
         expect(command.exit, command.output).to.equal(0);
-        expect(passed).to.deep.equal(around('freeze', 'handOver', 'clear'));
+        expect(passed).to.deep.equal(around('freeze', 'observeRestored', 'handOver', 'clear'));
         expect(await renew(0xbacn, hangLimitMs), 'the lease is alive').to.equal(true);
         expect(await writable()).to.equal('etcd');
         await expectNoLoss(atEtcd);

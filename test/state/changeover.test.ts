@@ -177,6 +177,16 @@ describe('a changeover in the replicated state', () => {
       expect(frozen()).to.equal(undefined);
     });
 
+    it('remembers a loss in the restored etcd until the thaw', () => {
+      const observe = (alarmId: string, urls: string[], loss?: string) =>
+        ({ kind: 'observe-restored', alarmId, restored: { urls, loss } }) as const;
+      steps([freeze('21'), observe('21', ['a'], 'a write'), observe('21', ['a', 'b']), freeze('22')]);
+      expect(step(observe('20', []))).to.equal('the cluster was thawed');
+      expect(frozen()?.restored).to.deep.equal({ urls: ['a', 'b'], loss: 'a write' });
+      steps([thaw('21'), freeze('23')]);
+      expect(frozen()?.restored).to.equal(undefined);
+    });
+
     it('is refused during an import, and during the hold after it', () => {
       steps([...copying, fence('11')]);
       expect(step(freeze('21'))).to.include('closed until');

@@ -226,6 +226,7 @@ export const fieldKinds: Readonly<Record<string, Readonly<Record<string, Kind>>>
     freeze: 'noId',
     thaw: 'unknownId',
     hand_over: 'any',
+    observe_restored: 'any',
   },
   'synod.admin.v1.ImportClaim': {
     source_cluster_id: 'unknownId',
@@ -247,7 +248,8 @@ export const fieldKinds: Readonly<Record<string, Readonly<Record<string, Kind>>>
   },
   'synod.admin.v1.Proof': { time_ms: 'number', revision: 'revision' },
   'synod.admin.v1.ClosedRelay': { replica_id: 'number', alarm_id: 'unknownId' },
-  'synod.admin.v1.Freeze': { alarm_id: 'unknownId', successor_cluster_id: 'unknownId' },
+  'synod.admin.v1.Freeze': { alarm_id: 'unknownId', successor_cluster_id: 'unknownId', restored: 'any' },
+  'synod.admin.v1.RestoredEtcd': { urls: 'peerUrl', loss: 'text' },
   'synod.admin.v1.ImportFence': {
     source_cluster_id: 'unknownId',
     alarm_id: 'unknownId',

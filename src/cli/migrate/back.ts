@@ -1,8 +1,11 @@
+import type { Client } from '@grpc/grpc-js';
+import { Endpoints } from '../../migration/endpoints.js';
 import { Return, type ReturnStanding } from '../../migration/back.js';
-import { wrongUsage, type ExitCode } from '../errors.js';
+import { CommandFailure, wrongUsage, type ExitCode } from '../errors.js';
 import { printFields } from '../snapshot/commands.js';
 import type { Terminal } from '../terminal.js';
-import { withClusters, type EtcdFlags, type SynodFlags } from './clusters.js';
+import { loginObstacle } from './back-login.js';
+import { channelsToEtcd, urlsOf, withClusters, type EtcdFlags, type SynodFlags } from './clusters.js';
 import { failureOf, printRehearsal } from './output.js';
 
 interface BackFlags extends SynodFlags {
@@ -14,6 +17,7 @@ interface BackFlags extends SynodFlags {
   readonly toPasswordFile?: string;
   readonly snapshot?: string;
   readonly abort?: boolean;
+  readonly acceptLoss?: boolean;
   readonly dryRun?: boolean;
   readonly json?: boolean;
 }
@@ -36,18 +40,45 @@ const etcdFlagsOf = (flags: BackFlags): EtcdFlags => ({
   passwordFile: flags.toPasswordFile,
 });
 
+/** Returns no channel if the flags do not suit the URL, or if it would get a password without TLS that `--to` sends only with TLS. */
+async function channelsToMember(flags: EtcdFlags, url: string): Promise<Client[]> {
+  const needsTls = flags.user !== undefined && urlsOf(flags).every(({ hasTls }) => hasTls);
+  if (needsTls && !url.startsWith('https://')) return [];
+  try {
+    return await channelsToEtcd({ ...flags, urls: url });
+  } catch (error) {
+    if (error instanceof CommandFailure) return [];
+    throw error;
+  }
+}
+
 /** @throws CommandFailure */
 export function migrateBackCommand(flags: BackFlags, terminal: Terminal): Promise<ExitCode> {
   const { snapshot, abort, dryRun } = flags;
   if ((snapshot ?? abort ?? dryRun) === undefined) throw wrongUsage('name the file to save with --snapshot');
-  return withClusters(flags, etcdFlagsOf(flags), terminal, async (clusters) => {
-    const back = new Return(clusters);
+  const etcdFlags = etcdFlagsOf(flags);
+  return withClusters(flags, etcdFlags, terminal, async (clusters) => {
+    const { timeoutMs, signal } = clusters.etcd;
+    const opened = new Map<string, Client[]>();
+    const back = new Return({
+      ...clusters,
+      urls: urlsOf(etcdFlags).map(({ address, hasTls }) => `${hasTls ? 'https' : 'http'}://${address}`),
+      acceptsLoss: flags.acceptLoss === true,
+      loginObstacle: (auth) => loginObstacle(etcdFlags, auth, signal),
+      connect: async (url) => {
+        const channels = opened.get(url) ?? (await channelsToMember(etcdFlags, url));
+        opened.set(url, channels);
+        return new Endpoints('etcd', channels, timeoutMs, signal).members[0];
+      },
+    });
     try {
-      if (dryRun) return printRehearsal(await back.rehearse(), flags, terminal);
+      if (dryRun) return printRehearsal(await back.rehearse(snapshot), flags, terminal);
       if (abort === true || snapshot === undefined) {
-        const revision = await back.abort();
+        const { revision, loss } = await back.abort();
         terminal.note(
-          'Synod is open; delete the snapshot, and any directory of etcd that was restored from it',
+          loss === undefined
+            ? 'Synod is open. Never start an etcd that was restored from the snapshot; if its alarm was disarmed, only its directory has its writes'
+            : `warning: Synod is open, although ${loss}. Only the directories of that etcd have those writes`,
         );
         return printFields({ revision }, flags, terminal);
       }
@@ -56,6 +87,8 @@ export function migrateBackCommand(flags: BackFlags, terminal: Terminal): Promis
       return printFields({ ...returned }, flags, terminal);
     } catch (error) {
       throw failureOf(error, back.standing ? standings[back.standing] : 'nothing was changed', terminal);
+    } finally {
+      for (const channel of [...opened.values()].flat()) channel.close();
     }
   });
 }

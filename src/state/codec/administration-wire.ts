@@ -143,6 +143,8 @@ function actionToWire(action: ImportAction): wire.ImportStep['action'] {
     case 'freeze':
     case 'thaw':
       return { $case: action.kind, value: action.alarmId };
+    case 'observe-restored':
+      return { $case: 'observeRestored', value: action };
     case 'hand-over':
       return { $case: 'handOver', value: action };
   }
@@ -187,6 +189,11 @@ function actionFromWire(action: wire.ImportStep['action']): ImportAction {
     case 'freeze':
     case 'thaw':
       return { kind: action.$case, alarmId: action.value };
+    case 'observeRestored': {
+      const { alarmId, restored } = action.value;
+      if (restored === undefined) throw new RangeError('the observation is missing');
+      return { kind: 'observe-restored', alarmId, restored };
+    }
     case 'handOver':
       if (action.value.successorClusterId === undefined)
         throw new RangeError('the handover names no cluster');

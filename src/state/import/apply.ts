@@ -21,7 +21,12 @@ type NumberedAction = Extract<ImportAction, { readonly kind: NumberedKind }>;
 export function applyImportStep(target: ImportTarget, step: ImportStep, rules: Rules): ImportTarget | string {
   const { action } = step;
   if (!isStepOf(step, rules.version)) return 'not available';
-  if (action.kind === 'freeze' || action.kind === 'thaw' || action.kind === 'hand-over')
+  if (
+    action.kind === 'freeze' ||
+    action.kind === 'thaw' ||
+    action.kind === 'hand-over' ||
+    action.kind === 'observe-restored'
+  )
     return applyFreezeStep(target, step, action);
   if (target.administration.freeze !== undefined) return 'the cluster is frozen';
   if (action.kind === 'abort') return abort(target, action.alarmId);

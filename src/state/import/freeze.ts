@@ -45,6 +45,11 @@ export function applyFreezeStep(
   const successorClusterId = action.kind === 'hand-over' ? action.successorClusterId : undefined;
   if (frozen.successorClusterId !== undefined)
     return frozen.successorClusterId === successorClusterId ? target : handedOver;
+  if (action.kind === 'observe-restored') {
+    // A loss is never forgotten, because the writes may be gone when the next command looks.
+    const restored = { urls: action.restored.urls, loss: action.restored.loss ?? frozen.restored?.loss };
+    return { store, administration: { ...before, freeze: { ...frozen, restored } } };
+  }
   if (kind === 'hand-over')
     return { store, administration: { ...before, freeze: { alarmId, successorClusterId } } };
   // Clients could not renew their leases.

@@ -129,6 +129,9 @@ export interface ImportStep {
     | //
     /** As `open_relay`, and records where the relay leads. */
     { $case: "openRoutedRelay"; value: RelayRoute }
+    | //
+    /** Records `restored`, if the store is frozen with this alarm id. */
+    { $case: "observeRestored"; value: Freeze }
     | undefined;
 }
 
@@ -232,6 +235,15 @@ export interface Freeze {
   alarmId: string;
   /** Absent until the handover. This cluster may accept writes, so the store never opens again. */
   successorClusterId?: string | undefined;
+  restored?: RestoredEtcd | undefined;
+}
+
+/** RestoredEtcd is what commands have seen of the cluster that is restored during a freeze. */
+export interface RestoredEtcd {
+  /** The client URLs of its members. None may respond when the store thaws. */
+  urls: string[];
+  /** Describes the writes that it has accepted, and that this cluster lacks. */
+  loss?: string | undefined;
 }
 
 export interface ImportFence {
@@ -823,6 +835,9 @@ export const ImportStep: MessageFns<ImportStep> = {
       case "openRoutedRelay":
         RelayRoute.encode(message.action.value, writer.uint32(154).fork()).join();
         break;
+      case "observeRestored":
+        Freeze.encode(message.action.value, writer.uint32(162).fork()).join();
+        break;
     }
     return writer;
   },
@@ -990,6 +1005,14 @@ export const ImportStep: MessageFns<ImportStep> = {
             }
 
             message.action = { $case: "openRoutedRelay", value: RelayRoute.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 20: {
+            if (tag !== 162) {
+              break;
+            }
+
+            message.action = { $case: "observeRestored", value: Freeze.decode(reader, reader.uint32()) };
             continue;
           }
         }
@@ -1765,7 +1788,7 @@ export const FenceObservation: MessageFns<FenceObservation> = {
 };
 
 function createBaseFreeze(): Freeze {
-  return { alarmId: "0", successorClusterId: undefined };
+  return { alarmId: "0", successorClusterId: undefined, restored: undefined };
 }
 
 export const Freeze: MessageFns<Freeze> = {
@@ -1775,6 +1798,9 @@ export const Freeze: MessageFns<Freeze> = {
     }
     if (message.successorClusterId !== undefined) {
       writer.uint32(16).uint64(message.successorClusterId);
+    }
+    if (message.restored !== undefined) {
+      RestoredEtcd.encode(message.restored, writer.uint32(26).fork()).join();
     }
     return writer;
   },
@@ -1806,6 +1832,71 @@ export const Freeze: MessageFns<Freeze> = {
             }
 
             message.successorClusterId = reader.uint64().toString();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.restored = RestoredEtcd.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseRestoredEtcd(): RestoredEtcd {
+  return { urls: [], loss: undefined };
+}
+
+export const RestoredEtcd: MessageFns<RestoredEtcd> = {
+  encode(message: RestoredEtcd, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.urls) {
+      writer.uint32(10).string(v!);
+    }
+    if (message.loss !== undefined) {
+      writer.uint32(18).string(message.loss);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RestoredEtcd {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRestoredEtcd();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.urls.push(reader.string());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.loss = reader.string();
             continue;
           }
         }
