@@ -25,17 +25,16 @@ import {
   clientUrlsOf,
   leaseDifference,
   lineageOf,
+  memberAt,
   unnamedMembers,
-  type ConnectToMember,
 } from './restored.js';
+import type { EtcdServers } from './server.js';
 
 export interface ReturnOptions extends Clusters {
   /** The member id that this run invents for the alarm, unless Synod is already frozen. */
   readonly alarmId: string;
-  /** Those of `etcd`. */
-  readonly urls: readonly string[];
   readonly acceptsLoss: boolean;
-  readonly connect: ConnectToMember;
+  readonly servers: EtcdServers;
   /** Returns why an etcd with these users would refuse this run. */
   readonly loginObstacle: (auth: Auth) => Promise<string | undefined>;
   readonly onNote: (text: string) => void;
@@ -140,13 +139,15 @@ export class Return {
 
   /** Opens Synod again. Returns its revision, and the loss that the operator has accepted. @throws MigrationError */
   async abort(): Promise<{ revision: number; loss: string | undefined }> {
-    const { etcd, synod, acceptsLoss } = this.options;
+    const { servers, synod, acceptsLoss } = this.options;
     const found = await this.#state();
     if (this.standing === 'handed-over') throw new MigrationError('it is too late to abort');
     const { urls = [], loss } = found.freeze?.restored ?? {};
     if (found.freeze !== undefined) {
       // A fenced etcd still serves reads and renews leases, and someone may have disarmed it.
-      const members = [...etcd.members, ...(await this.#recordedMembers(urls))];
+      const members = [
+        ...new Set([...servers.named.map(({ calls }) => calls), ...this.#recordedMembers(urls)]),
+      ];
       const responses = await Promise.all(members.map((member) => respondingClusters(member, true)));
       const responding = members.find((_, index) => responses[index]?.length !== 0);
       if (responding !== undefined) await this.#refuseAbort(responding, found.freeze.alarmId);
@@ -226,7 +227,11 @@ export class Return {
     const { freeze } = await this.#send(found.lastStep + 1, { kind: 'freeze', alarmId: ownId });
     if (freeze === undefined) throw new MigrationError('another command has thawed Synod');
     const { alarmId } = freeze;
-    if (alarmId === ownId) await this.#record(alarmId, this.options.urls);
+    if (alarmId === ownId)
+      await this.#record(
+        alarmId,
+        this.options.servers.named.map(({ url }) => url),
+      );
     const saved = await saveSnapshot(synod, path, alarmId).catch(async (error: unknown) => {
       if (alarmId === ownId && !synod.signal.aborted) await this.#thaw(ownId);
       throw error;
@@ -243,18 +248,18 @@ export class Return {
     if (!canWatch) return;
     const urls = new Set(freeze?.restored?.urls);
     const knownCount = urls.size;
-    for (const url of seenUrls) if ((await this.options.connect(url)) !== undefined) urls.add(url);
+    for (const url of seenUrls) if (memberAt(this.options.servers, url) !== undefined) urls.add(url);
     if (urls.size === knownCount && seenLoss === undefined) return;
     const restored = { urls: [...urls], loss: seenLoss?.slice(0, recordedLossCharacters) };
     await sendStep(this.options, 0, { kind: 'observe-restored', alarmId, restored });
   }
 
   /** @throws Refusal if the flags do not allow a call to one */
-  async #recordedMembers(recordedUrls: readonly string[]): Promise<Endpoints[]> {
-    const { connect, urls, acceptsLoss } = this.options;
+  #recordedMembers(urls: readonly string[]): Endpoints[] {
+    const { servers, acceptsLoss } = this.options;
     const members: Endpoints[] = [];
-    for (const url of recordedUrls.filter((recorded) => !urls.includes(recorded))) {
-      const member = await connect(url);
+    for (const url of urls) {
+      const member = memberAt(servers, url);
       if (member !== undefined) members.push(member);
       else if (!acceptsLoss)
         throw new Refusal(`etcd at ${url} cannot be checked; give the flags for etcd that the freeze had`);
@@ -263,10 +268,10 @@ export class Return {
   }
 
   async #allMembers(alarmId: string): Promise<Endpoints[]> {
-    const { etcd, connect } = this.options;
+    const { etcd, servers } = this.options;
     // A member announces its URLs only when it has started.
     await this.#record(alarmId, await clientUrlsOf(etcd));
-    return [...etcd.members, ...(await unnamedMembers(etcd, connect))];
+    return [...etcd.members, ...(await unnamedMembers(etcd, servers))];
   }
 
   /**

@@ -25,10 +25,9 @@ export async function findMembers(
   const listed = await etcd.call(ClusterService.memberList, { linearizable: false });
   // A member without client URLs has never started.
   const members = listed.members.filter(({ clientURLs }) => clientURLs.length > 0);
-  // The credentials may work only with TLS, or only without it.
   const advertised = members
     .flatMap(({ clientURLs }) => serversAt(servers, clientURLs))
-    .filter(({ tls }) => servers.named.some((named) => (named.tls === undefined) === (tls === undefined)));
+    .filter(({ suitsFlags }) => suitsFlags);
   const candidates = new Set([...advertised, ...servers.named]);
   const sightings = await Promise.all(
     [...candidates].map(async (server) => ({ server, seen: await look(server) })),

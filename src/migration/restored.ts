@@ -8,10 +8,14 @@ import type { SnapshotContents } from './back-snapshot.js';
 import { compareKeys } from './compare.js';
 import { MigrationError, Mismatch, Refusal, type Endpoints } from './endpoints.js';
 import { headerOf, isReadable, leaseIdsOf, respondingClusters, revisionOf } from './reads.js';
+import type { EtcdServers } from './server.js';
 import { currentAuth } from './source.js';
 
-/** Returns a connection to a client URL that a member advertises; undefined if the flags do not allow one. */
-export type ConnectToMember = (url: string) => Promise<Endpoints | undefined>;
+/** Returns undefined if the flags do not allow a call to this client URL. */
+export function memberAt(servers: EtcdServers, url: string): Endpoints | undefined {
+  const server = servers.at(url);
+  return server?.suitsFlags === true ? server.calls : undefined;
+}
 
 const namedLimit = 5;
 
@@ -20,9 +24,9 @@ function listOf(items: readonly string[]): string {
   return items.slice(0, namedLimit).join(', ') + rest;
 }
 
-async function reach(member: Member, clusterId: bigint, connect: ConnectToMember): Promise<Endpoints> {
+async function reach(member: Member, clusterId: bigint, servers: EtcdServers): Promise<Endpoints> {
   for (const url of member.clientURLs) {
-    const found = await connect(url);
+    const found = memberAt(servers, url);
     if (found === undefined || (await respondingClusters(found)).length === 0) continue;
     const header = await headerOf(found);
     if (header.clusterId === clusterId && header.memberId === member.ID) return found;
@@ -44,11 +48,11 @@ export const clientUrlsOf = async (etcd: Endpoints): Promise<string[]> =>
  * Returns the members that `--to` lacks. Each was restored by itself, so it can have other data than the rest.
  * @throws MigrationError if one does not respond
  */
-export async function unnamedMembers(etcd: Endpoints, connect: ConnectToMember): Promise<Endpoints[]> {
+export async function unnamedMembers(etcd: Endpoints, servers: EtcdServers): Promise<Endpoints[]> {
   const { clusterId } = await headerOf(etcd);
   const named = await Promise.all(etcd.members.map(headerOf));
   const unnamed = (await votersOf(etcd)).filter(({ ID }) => !named.some(({ memberId }) => memberId === ID));
-  return Promise.all(unnamed.map((member) => reach(member, clusterId, connect)));
+  return Promise.all(unnamed.map((member) => reach(member, clusterId, servers)));
 }
 
 async function logIndexOf(member: Endpoints): Promise<bigint> {

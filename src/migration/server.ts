@@ -11,6 +11,8 @@ export interface EtcdServer {
   readonly url: string;
   readonly address: Address;
   readonly tls: ConnectionTls | undefined;
+  /** Whether a named URL has the same scheme. The credentials may work only with TLS, or only without it. */
+  readonly suitsFlags: boolean;
   /** Its calls do not fail over. */
   readonly calls: Endpoints;
 }

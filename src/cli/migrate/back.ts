@@ -1,11 +1,9 @@
-import type { Client } from '@grpc/grpc-js';
-import { Endpoints } from '../../migration/endpoints.js';
 import { Return, type ReturnStanding } from '../../migration/back.js';
-import { CommandFailure, wrongUsage, type ExitCode } from '../errors.js';
+import { wrongUsage, type ExitCode } from '../errors.js';
 import { printFields } from '../snapshot/commands.js';
 import type { Terminal } from '../terminal.js';
 import { loginObstacle } from './back-login.js';
-import { channelsToEtcd, urlsOf, withClusters, type EtcdFlags, type SynodFlags } from './clusters.js';
+import { withClusters, type EtcdFlags, type SynodFlags } from './clusters.js';
 import { failureOf, printRehearsal } from './output.js';
 
 interface BackFlags extends SynodFlags {
@@ -40,36 +38,16 @@ const etcdFlagsOf = (flags: BackFlags): EtcdFlags => ({
   passwordFile: flags.toPasswordFile,
 });
 
-/** Returns no channel if the flags do not suit the URL, or if it would get a password without TLS that `--to` sends only with TLS. */
-async function channelsToMember(flags: EtcdFlags, url: string): Promise<Client[]> {
-  const needsTls = flags.user !== undefined && urlsOf(flags).every(({ hasTls }) => hasTls);
-  if (needsTls && !url.startsWith('https://')) return [];
-  try {
-    return await channelsToEtcd({ ...flags, urls: url });
-  } catch (error) {
-    if (error instanceof CommandFailure) return [];
-    throw error;
-  }
-}
-
 /** @throws CommandFailure */
 export function migrateBackCommand(flags: BackFlags, terminal: Terminal): Promise<ExitCode> {
   const { snapshot, abort, dryRun } = flags;
   if ((snapshot ?? abort ?? dryRun) === undefined) throw wrongUsage('name the file to save with --snapshot');
   const etcdFlags = etcdFlagsOf(flags);
   return withClusters(flags, etcdFlags, terminal, async (clusters) => {
-    const { timeoutMs, signal } = clusters.etcd;
-    const opened = new Map<string, Client[]>();
     const back = new Return({
       ...clusters,
-      urls: urlsOf(etcdFlags).map(({ address, hasTls }) => `${hasTls ? 'https' : 'http'}://${address}`),
       acceptsLoss: flags.acceptLoss === true,
-      loginObstacle: (auth) => loginObstacle(etcdFlags, auth, signal),
-      connect: async (url) => {
-        const channels = opened.get(url) ?? (await channelsToMember(etcdFlags, url));
-        opened.set(url, channels);
-        return new Endpoints('etcd', channels, timeoutMs, signal).members[0];
-      },
+      loginObstacle: (auth) => loginObstacle(etcdFlags, auth, clusters.etcd.signal),
     });
     try {
       if (dryRun) return printRehearsal(await back.rehearse(snapshot), flags, terminal);
@@ -87,8 +65,6 @@ export function migrateBackCommand(flags: BackFlags, terminal: Terminal): Promis
       return printFields({ ...returned }, flags, terminal);
     } catch (error) {
       throw failureOf(error, back.standing ? standings[back.standing] : 'nothing was changed', terminal);
-    } finally {
-      for (const channel of [...opened.values()].flat()) channel.close();
     }
   });
 }

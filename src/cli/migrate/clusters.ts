@@ -68,7 +68,8 @@ async function etcdConnector(flags: EtcdFlags): Promise<(url: Url) => EtcdChanne
   const password = user === undefined ? '' : passwordFrom(passwordFile, `${flag}-password-file`, variable);
   const allowsPlainLogin = urlsOf(flags).some(({ hasTls }) => !hasTls);
   return ({ address, hasTls }) => {
-    const tls: ConnectionTls | undefined = hasTls && files ? { files: clientFiles(files), expects: 'host' } : undefined;
+    const tls: ConnectionTls | undefined =
+      hasTls && files ? { files: clientFiles(files), expects: 'host' } : undefined;
     const logsIn = user !== undefined && (tls !== undefined || allowsPlainLogin);
     const login = logsIn ? [passwordLogin(() => channel, user, password)] : [];
     const channel: Client = openEtcdChannel(parseAddress(address), login, tls);
@@ -103,7 +104,8 @@ function etcdServers(
     if (known !== undefined) return known;
     const { channel, tls } = connect(url);
     const calls = endpointsOf(`etcd at ${url.address}`, [channel]);
-    const server = { url: url.text, address: parseAddress(url.address), tls, calls, channel };
+    const suitsFlags = named.some(({ hasTls }) => hasTls === url.hasTls);
+    const server = { suitsFlags, url: url.text, address: parseAddress(url.address), tls, calls, channel };
     opened.set(id, server);
     return server;
   };
