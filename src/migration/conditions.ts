@@ -3,6 +3,7 @@
 import type { ApplyResponse, RelayRoute } from '../../gen/synod/admin/v1/admin.js';
 import { formatAddress } from '../rpc/address.js';
 import { isRelay } from '../rpc/relay-probe.js';
+import type { Auth } from '../state/auth/auth.js';
 import type { MigrationOptions } from './copy.js';
 import { findMembers, type FoundMember } from './members.js';
 import { otherSource } from './migration.js';
@@ -15,6 +16,8 @@ export interface FenceOptions extends MigrationOptions {
   readonly alarmId: string;
   /** Whether the calls to Synod identify a user. */
   readonly hasCredentials: boolean;
+  /** Returns why a Synod with these users, and without an access file, would refuse this run. */
+  readonly loginObstacle: (auth: Auth) => Promise<string | undefined>;
   /** Goes on although the fence has lapsed, or although an address cannot be checked. */
   readonly acceptsLoss: boolean;
   /** Fences an etcd that then lets any user change users and roles. */
@@ -32,14 +35,25 @@ export const silentRelay = (id: number): string =>
 
 export const cannotFence = 'a fence and an abort need state version 16; upgrade all replicas of Synod';
 
-export const needsCredentials =
+const needsCredentials =
   "etcd's authentication will apply in Synod once it opens; give --user or --cert of a user with the role root";
 
-export const locksClientsOut =
+const locksClientsOut =
   "Synod's access file would lock out etcd's clients, which need no user now; restart Synod without --access";
 
 const forgetsLosses =
-  'before state version 17, Synod records neither the members of etcd nor a lapse of the fence; upgrade all replicas of Synod';
+  'before state version 17, Synod records neither the members of etcd, nor where relays lead, nor a lapse of the fence; upgrade all replicas of Synod';
+
+/** Describes who would be locked out once Synod has these users; undefined if no client would be. The command must go on after the opening. */
+export async function accessObstacle(
+  { hasCredentials, loginObstacle }: FenceOptions,
+  { hasAccessFile }: ApplyResponse,
+  auth: Auth,
+): Promise<string | undefined> {
+  if (hasAccessFile) return auth.isEnabled ? undefined : locksClientsOut;
+  // `checkSource` reports missing credentials, before any snapshot.
+  return hasCredentials ? loginObstacle(auth) : undefined;
+}
 
 function addUnchecked(findings: Findings, { acceptsLoss }: FenceOptions, problem: string): void {
   if (acceptsLoss) findings.warnings.push(problem);
@@ -140,8 +154,20 @@ export async function checkSource(
     addUnchecked(
       findings,
       options,
-      `these members of etcd do not respond, so their stop could not be confirmed: ${unchecked}; name each member in --from, also one that is down`,
+      `these members of etcd do not respond, so their stop could not be confirmed: ${unchecked}; name each member in --from with its correct address, also one that is down`,
     );
+  else
+    for (const { server } of members.filter(({ response }) => response === undefined))
+      findings.warnings.push(`${server.calls.name} does not respond, and is taken for a member that is down`);
+  if (state?.canWatch === true)
+    for (const id of state.relays.filter(
+      (relay) => !state.relayRoutes.some(({ replicaId }) => replicaId === relay),
+    ))
+      addUnchecked(
+        findings,
+        options,
+        `replica ${id} has not recorded where its relay leads; restart it with its relay`,
+      );
   await Promise.all([
     ...members.map((member) => checkQuota(findings, member)),
     ...(state?.relayRoutes ?? []).map((route) =>

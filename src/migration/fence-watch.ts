@@ -57,8 +57,10 @@ export class FenceWatch {
 
   /** Whether all members have stopped; undefined if they have, but not in view of this watch. */
   get isStopped(): boolean | undefined {
-    if (this.#servers.every((server) => this.#hasLeft(server))) return this.isUnbroken ? true : undefined;
-    return this.#servers.some((server) => this.#isSource(server)) || this.#hasSeenFence ? false : undefined;
+    if (this.#servers.some((server) => this.#isSource(server))) return false;
+    // Another address can be that of a load balancer, which outlives etcd.
+    if (this.#members.every((member) => this.#hasLeft(member))) return this.isUnbroken ? true : undefined;
+    return this.#hasSeenFence ? false : undefined;
   }
 
   /** Ends only with the signal of `etcd`. */

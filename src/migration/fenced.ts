@@ -10,7 +10,7 @@ import { ChangeoverPhase, hasChangedOver, isFencing, type Changeover } from '../
 import { checkTwoClusters } from './addresses.js';
 import { clearAlarm, foreignAlarm, hasAlarm, raiseAlarm, rejectsWrites } from './alarm.js';
 import { authChanges } from './auth-changes.js';
-import { cannotFence, checkSource, locksClientsOut, silentRelay, type FenceOptions } from './conditions.js';
+import { accessObstacle, cannotFence, checkSource, silentRelay, type FenceOptions } from './conditions.js';
 import { Copy, importStateOf, isRestricted, sendStep } from './copy.js';
 import { MigrationError, Mismatch, withOwnSignal, type Endpoints } from './endpoints.js';
 import { checkConfirmation, confirmStopped, watchUntilConfirmed } from './hold.js';
@@ -214,18 +214,23 @@ export class FencedMigration {
     const known = (await copy.canResume())
       ? await currentAuth(etcd, initialAuth)
       : await copy.importSnapshot();
+    await this.#checkAccess(known);
     await copy.followUntilChangeover();
     const keys = await copy.compare();
     // The operator may have waited for days.
     const members = await checkConditions();
     const auth = await currentAuth(etcd, known);
+    await this.#checkAccess(auth);
     await this.#checkNoForeignAlarm();
     await this.#shortenLag(copy);
-    const { silentRelays, hasAccessFile } = await importStateOf(synod);
-    if (hasAccessFile && !auth.isEnabled) throw new MigrationError(locksClientsOut);
-    const [silent] = silentRelays;
+    const [silent] = (await importStateOf(synod)).silentRelays;
     if (silent !== undefined) throw new MigrationError(silentRelay(silent));
     return { keys, auth, members };
+  }
+
+  async #checkAccess(auth: Auth): Promise<void> {
+    const obstacle = await accessObstacle(this.options, await importStateOf(this.options.synod), auth);
+    if (obstacle !== undefined) throw new MigrationError(obstacle);
   }
 
   async #shortenLag(copy: Copy): Promise<void> {

@@ -83,8 +83,9 @@ export async function watchUntilConfirmed(
     warnedLoss = loss ?? warnedLoss;
     // Two watches must not overwrite each other's description without end.
     const seen = { loss: loss === recordedLoss ? undefined : loss, isSourceStopped: isStopped };
-    const { phase } = await record(options, await importStateOf(synod), seen);
-    recordedLoss = loss;
+    const state = await importStateOf(synod);
+    const { phase } = await record(options, state, seen);
+    if (state.canWatch) recordedLoss = loss;
     return isGivenUp || phase === ChangeoverPhase.CONFIRMED;
   };
   const reporting = announce(options, opened, watch).then(() => poll(isOver, onNote, synod.signal));
@@ -101,25 +102,28 @@ interface Survey {
   readonly doubt: string | undefined;
   /** Whether the only such servers have addresses that the operator has not named. */
   readonly isDoubtUnnamed: boolean;
+  /** Without recorded addresses, another cluster in `--from` shows that it is wrong. */
   readonly hasOtherCluster: boolean;
 }
 
-/** Looks at the addresses that the fence has recorded too, because `--from` may be mistyped or incomplete. */
+/** Relies on the addresses that the fence has recorded, because `--from` may be mistyped or incomplete, or name a load balancer. */
 async function survey(
   { servers }: FenceOptions,
   { sourceClusterId, sourceUrls }: Changeover,
 ): Promise<Survey> {
-  const all = [...new Set([...servers.named, ...serversAt(servers, sourceUrls)])];
+  const recorded = serversAt(servers, sourceUrls);
+  const members = recorded.length > 0 ? recorded : servers.named;
+  const all = [...new Set([...members, ...servers.named])];
   const sightings = await Promise.all(all.map((server) => look(server)));
-  const ofNamed = sightings.slice(0, servers.named.length);
+  const listening = members.filter((_, index) => sightings[index]?.kind === 'listens');
   const revisions = sightings
     .filter((seen) => isOfCluster(seen, sourceClusterId))
     .map(({ revision }) => revision);
   return {
     revision: revisions.length === 0 ? undefined : Math.max(...revisions),
-    doubt: sightings.find((seen) => seen.kind === 'listens')?.problem,
-    isDoubtUnnamed: ofNamed.every(({ kind }) => kind !== 'listens'),
-    hasOtherCluster: ofNamed.some(({ kind }) => kind === 'responds'),
+    doubt: sightings.slice(0, members.length).find((seen) => seen.kind === 'listens')?.problem,
+    isDoubtUnnamed: !listening.some((server) => servers.named.includes(server)),
+    hasOtherCluster: recorded.length === 0 && sightings.some(({ kind }) => kind === 'responds'),
   };
 }
 

@@ -48,5 +48,9 @@ export async function findMembers(
   );
   if (missing.length > 0) found.push(...silent.map(({ server }) => ({ server, response: undefined })));
   const names = missing.map(({ name, clientURLs }) => `${name} (${clientURLs.join(', ')})`);
-  return { found, unchecked: missing.length > silent.length ? names.join(', ') : undefined };
+  // etcd serves, so a majority runs. If it does not respond, its addresses are wrong, and it could go on renewing leases unnoticed.
+  const voters = listed.members.filter(({ isLearner }) => !isLearner);
+  const checkedVoters = voters.filter((voter) => members.includes(voter) && !missing.includes(voter));
+  const isChecked = missing.length <= silent.length && 2 * checkedVoters.length > voters.length;
+  return { found, unchecked: isChecked ? undefined : names.join(', ') };
 }

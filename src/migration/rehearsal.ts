@@ -14,7 +14,7 @@ import { usedBytes } from '../state/quota.js';
 import { checkTwoClusters } from './addresses.js';
 import { foreignAlarm } from './alarm.js';
 import { timeComparison } from './compare.js';
-import { cannotFence, checkSource, locksClientsOut, silentRelay, type FenceOptions } from './conditions.js';
+import { accessObstacle, cannotFence, checkSource, silentRelay, type FenceOptions } from './conditions.js';
 import { importStateOf } from './copy.js';
 import { MigrationError, type Endpoints } from './endpoints.js';
 import { needsFence, targetObstacle } from './migration.js';
@@ -84,17 +84,17 @@ export async function rehearse(
   const { etcd, synod, onProgress } = options;
   await checkTwoClusters(options);
   const startMs = performance.now();
-  const { figures, obstacles, notes, hasAuth, times } = await withSnapshot(
+  const { figures, obstacles, notes, auth, times } = await withSnapshot(
     etcd,
     (bytes) => onProgress({ phase: 'downloading', bytes }),
     async (database) => {
       const copy = new KeyValueStateMachine({ sessionParameters: defaultSessionParameters });
       const converted = await convert(copy, database, scratch, etcd.signal);
-      const { isEnabled } = await database.auth();
+      const users = await database.auth();
       const convertMs = Math.round(performance.now() - startMs);
       // A failed conversion leaves only a part of the keys, which cannot divide the reads.
       const reads = converted.obstacles.length > 0 ? {} : { compareMs: await timeReads(etcd, copy) };
-      return { ...converted, hasAuth: isEnabled, times: { convertMs, ...reads } };
+      return { ...converted, auth: users, times: { convertMs, ...reads } };
     },
   );
   let state: ApplyResponse | undefined;
@@ -103,7 +103,8 @@ export async function rehearse(
     const obstacle = targetObstacle(state);
     if (obstacle !== undefined) obstacles.push(obstacle);
     if (withFence && !state.canFence) obstacles.push(cannotFence);
-    if (state.hasAccessFile && !hasAuth) (withFence ? obstacles : notes).push(locksClientsOut);
+    const lockOut = await accessObstacle(options, state, auth);
+    if (lockOut !== undefined) (withFence ? obstacles : notes).push(lockOut);
     if (withFence) obstacles.push(...state.silentRelays.map(silentRelay));
     else if (state.relays.length > 0) obstacles.push(needsFence);
     const { dbSizeQuota } = await synod.call(MaintenanceService.status, {});
@@ -113,6 +114,8 @@ export async function rehearse(
     if (!(error instanceof MigrationError)) throw error;
     if (error.code === 'UNIMPLEMENTED')
       obstacles.push(`--endpoints leads to no Synod that can import (${error.message})`);
+    else if (error.code === 'UNAUTHENTICATED' || error.code === 'PERMISSION_DENIED')
+      obstacles.push(error.message);
     else notes.push(`the target was not checked (${error.message})`);
   }
   if (withFence) {

@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { connect } from 'node:net';
 import { MaintenanceService, type StatusResponse } from '../../gen/etcdserverpb/rpc.js';
 import type { Address } from '../rpc/address.js';
+import { needsLogin } from '../rpc/login.js';
 import type { ConnectionTls } from '../tls/connect.js';
 import { MigrationError, type Endpoints } from './endpoints.js';
 
@@ -63,7 +64,13 @@ async function hasListener(address: Address, limitMs: number, signal: AbortSigna
 export async function look({ address, calls }: EtcdServer, limitMs = calls.timeoutMs): Promise<Sighting> {
   const { signal } = calls;
   try {
-    const status = await calls.until(signal, limitMs).callOnce(MaintenanceService.status, {});
+    const ask = (): Promise<StatusResponse> =>
+      calls.until(signal, limitMs).callOnce(MaintenanceService.status, {});
+    // A channel logs in again only after a call has failed for its expired token.
+    const status = await ask().catch((error: unknown) => {
+      if (error instanceof MigrationError && needsLogin(error.message)) return ask();
+      throw error;
+    });
     const { clusterId = 0n, memberId = 0n, revision = 0n } = status.header ?? {};
     return {
       kind: 'responds',

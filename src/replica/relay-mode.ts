@@ -31,6 +31,7 @@ const retryMs = 100;
 export class RelayKeeper {
   /** Whether the state has all that was decided before this process started. */
   #isCurrent = false;
+  #hasSentRoute = false;
   #isProposing = false;
   #isUnusable = false;
 
@@ -74,9 +75,12 @@ export class RelayKeeper {
         : undefined;
     if (relay === undefined || this.#isUnusable || freeze !== undefined || hasChangedOver(administration))
       return undefined;
-    if ((this.#isCurrent && this.#isListed) || !replica.view().hasChangeovers) return undefined;
+    const { hasChangeovers, watchesFences } = replica.view();
     const opening = { kind: 'open-relay', replicaId: replica.identity.replica } as const;
-    return route !== undefined && replica.view().watchesFences ? { ...opening, route } : opening;
+    const routed = route !== undefined && watchesFences ? { ...opening, route } : undefined;
+    // After a rolling upgrade, the relay has opened at a state version that could not record its route.
+    if (routed !== undefined && !this.#hasSentRoute) return routed;
+    return (this.#isCurrent && this.#isListed) || !hasChangeovers ? undefined : (routed ?? opening);
   }
 
   async #propose(action: ImportAction): Promise<void> {
@@ -86,6 +90,7 @@ export class RelayKeeper {
       const step = { kind: 'import', run: 'relay', number: 0, action } as const;
       const result = await replica.frontend.propose(step, { signal: closing });
       this.#isCurrent = true;
+      this.#hasSentRoute ||= action.kind === 'open-relay' && action.route !== undefined;
       const problem = result.kind === 'administered' ? result.problem : undefined;
       if (problem !== undefined && !replica.administration.isImporting && this.#mode() === 'holding') {
         this.#isUnusable = true;

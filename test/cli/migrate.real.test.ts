@@ -70,6 +70,11 @@ describe('the refusals of synod migrate', () => {
       .and.include(`etcd at ${addressOf(target)}: `);
   });
 
+  it('fail a dry run whose login Synod rejects', async () => {
+    await enableAuth(callAt(addressOf(target)));
+    expect(await migrate('--dry-run')).to.match(/^3 [^]*obstacle: Synod: /);
+  });
+
   it('name the members of different clusters in --from', async () => {
     const other = await startLocalCluster(1);
     try {

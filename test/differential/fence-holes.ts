@@ -2,7 +2,11 @@
 
 import { expect } from 'chai';
 import { existsSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { once } from 'node:events';
+import { connect, createServer, type AddressInfo } from 'node:net';
 import { join } from 'node:path';
+import { mock } from 'node:test';
+import { setTimeout as sleep } from 'node:timers/promises';
 import {
   AlarmRequest_AlarmAction as AlarmAction,
   AlarmType,
@@ -10,12 +14,15 @@ import {
   KVService,
   MaintenanceService,
 } from '../../gen/etcdserverpb/rpc.js';
+import { KeyValueStateMachine } from '../../src/state/machine.js';
+import { latestVersion } from '../../src/state/versions.js';
 import { failure, put } from '../api/etcd/etcd-client.js';
-import { RunningCommand } from '../processes/command.js';
+import { runCommand, RunningCommand } from '../processes/command.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
 import { etcdMembers, type EtcdMembers } from '../support/etcd-members.js';
 import type { EtcdVersion } from '../support/etcd-versions.js';
 import { freePorts } from '../support/free-ports.js';
+import { startLocalCluster } from '../support/local-cluster.js';
 import { stopProcesses } from '../support/process.js';
 import { hangLimitMs } from '../support/run-settings.js';
 import { until } from '../support/until.js';
@@ -229,6 +236,32 @@ export const describeHoles = (version: EtcdVersion) =>
       expect(await run('--fence --accept-loss')).to.match(/^0 /);
     });
 
+    it('records a loss that it has seen before Synod was upgraded', async () => {
+      const earlier = mock.getter(KeyValueStateMachine.prototype, 'version', () => ({
+        ...latestVersion,
+        watchesFences: false,
+      })).mock;
+      const [local, members] = await Promise.all([startLocalCluster(1), startEtcd('etcd', 1)]);
+      try {
+        etcd = members;
+        synod = { ...members, address: local.endpoints[0]! };
+        const command = await watch();
+        await disarm();
+        await command.printed('stderr', /may have accepted writes/);
+        await etcd.stop();
+        earlier.restore();
+        await command.printed('stderr', /etcd has stopped/);
+        await until('the loss is recorded', hangLimitMs, async () => {
+          const { stdout } = await runCommand(['status', '--endpoints', synod.address]);
+          return stdout.includes('Writes may be lost') || undefined;
+        });
+        expect(await run('--confirm')).to.match(/^3 [^]*was disarmed/);
+      } finally {
+        earlier.restore();
+        await local.close();
+      }
+    });
+
     it('sees a write that etcd has accepted just before it stopped', async () => {
       await startBoth();
       const command = await watch();
@@ -302,6 +335,54 @@ export const describeHoles = (version: EtcdVersion) =>
         expect(await run(`${flags} ${one}`)).to.match(/^3 [^]*do not respond.*: m2 \(http/);
       expect(await run(`--fence --dry-run --accept-loss ${one}`)).to.match(/^0 /);
       expect(await run('--fence')).to.match(/^open /);
+    });
+
+    it('is refused if wrong addresses stand for a majority that runs', async () => {
+      const ports = await freePorts(3);
+      const flagsOf = () => [`--advertise-client-urls=http://127.0.0.1:${ports[0]}`];
+      etcd = await etcdMembers('etcd', join(directory.path, 'etcd'), 3, fastEtcd, { ...version, flagsOf });
+      await Promise.all([etcd.start(), startSynod()]);
+      const from = `--from ${urlsOf([etcd.address, ...ports.slice(1).map((port) => `127.0.0.1:${port}`)])}`;
+      for (const flags of ['--fence --dry-run', '--fence'])
+        expect(await run(`${flags} ${from}`)).to.match(/^3 [^]*do not respond/);
+    });
+
+    it('is confirmed through a load balancer that outlives etcd', async () => {
+      await startBoth();
+      const balancer = createServer((client) => {
+        const server = connect(Number(etcd.address.split(':')[1]), '127.0.0.1');
+        for (const side of [client, server]) side.on('error', () => client.destroy());
+        client.pipe(server).pipe(client);
+      }).listen(0, '127.0.0.1');
+      await once(balancer.unref(), 'listening');
+      const from = `--from http://127.0.0.1:${(balancer.address() as AddressInfo).port}`;
+      const command = await watch(`--fence ${from}`);
+      await etcd.stop();
+      expect(await run(`--confirm ${from}`)).to.match(/^0 /);
+      expect((await command.exited).exit, command.output).to.equal(0);
+      balancer.close();
+    });
+
+    it('is refused if the users of etcd would lock the command out of Synod', async () => {
+      await startBoth();
+      await withUsers();
+      for (const flags of ['--fence --dry-run', '--fence'])
+        expect(await run(`${flags} --accept-auth-risk --user shop`)).to.match(
+          /^3 [^]*--user shop is no user with the role root/,
+        );
+    });
+
+    it('finds all members after their tokens have expired at the prompt', async () => {
+      await startBoth(3, ['--auth-token-ttl=1']);
+      await withUsers();
+      const file = join(directory.path, 'go');
+      const command = start(
+        `--fence --accept-auth-risk --changeover-file ${file} --from ${urlsOf([etcd.address])}`,
+      );
+      await command.printed('stderr', /ready for the changeover/);
+      await sleep(3000);
+      writeFileSync(file, '');
+      await command.printed('stderr', /Synod is open/);
     });
 
     it('moves past a first member that is suspended', async () => {

@@ -1,9 +1,10 @@
 import { Return, type ReturnStanding } from '../../migration/back.js';
+import { passwordFrom } from '../credentials.js';
 import { wrongUsage, type ExitCode } from '../errors.js';
 import { printFields } from '../snapshot/commands.js';
 import type { Terminal } from '../terminal.js';
-import { loginObstacle } from './back-login.js';
-import { withClusters, type EtcdFlags, type SynodFlags } from './clusters.js';
+import { urlsOf, withClusters, type EtcdFlags, type SynodFlags } from './clusters.js';
+import { loginObstacle, type Login } from './login.js';
 import { failureOf, printRehearsal } from './output.js';
 
 interface BackFlags extends SynodFlags {
@@ -38,6 +39,14 @@ const etcdFlagsOf = (flags: BackFlags): EtcdFlags => ({
   passwordFile: flags.toPasswordFile,
 });
 
+function loginOf(flags: EtcdFlags): Login {
+  const { user, passwordFile } = flags;
+  const password =
+    user === undefined ? '' : passwordFrom(passwordFile, '--to-password-file', 'SYNOD_TO_PASSWORD');
+  const cert = urlsOf(flags).every(({ hasTls }) => hasTls) ? flags.cert : undefined;
+  return { store: 'etcd', user, password, cert };
+}
+
 /** @throws CommandFailure */
 export function migrateBackCommand(flags: BackFlags, terminal: Terminal): Promise<ExitCode> {
   const { snapshot, abort, dryRun } = flags;
@@ -47,7 +56,7 @@ export function migrateBackCommand(flags: BackFlags, terminal: Terminal): Promis
     const back = new Return({
       ...clusters,
       acceptsLoss: flags.acceptLoss === true,
-      loginObstacle: (auth) => loginObstacle(etcdFlags, auth, clusters.etcd.signal),
+      loginObstacle: (auth) => loginObstacle(loginOf(etcdFlags), auth, clusters.etcd.signal),
     });
     try {
       if (dryRun) return printRehearsal(await back.rehearse(snapshot), flags, terminal);

@@ -13,6 +13,7 @@ import { formatSize } from '../format.js';
 import { printFields } from '../snapshot/commands.js';
 import type { Terminal } from '../terminal.js';
 import { withClusters, type EtcdFlags, type SynodFlags } from './clusters.js';
+import { loginObstacle, type Login } from './login.js';
 import { failureOf, printRehearsal } from './output.js';
 
 interface MigrateFlags extends SynodFlags {
@@ -171,11 +172,14 @@ const etcdFlagsOf = (flags: MigrateFlags): EtcdFlags => ({
 export function migrateCommand(flags: MigrateFlags, terminal: Terminal): Promise<ExitCode> {
   const isChangeoverDue = changeoverTrigger(flags, terminal);
   return withClusters(flags, etcdFlagsOf(flags), terminal, ({ credentials, ...clusters }) => {
+    const { user, password = '' } = credentials;
+    const login: Login = { store: 'Synod', user, password, cert: flags.cert };
     const options: FenceOptions = {
       ...clusters,
       acceptsLoss: flags.acceptLoss === true,
       acceptsAuthRisk: flags.acceptAuthRisk === true,
       hasCredentials: (credentials.user ?? credentials.token ?? credentials.tls?.cert) !== undefined,
+      loginObstacle: (auth) => loginObstacle(login, auth, clusters.etcd.signal),
       isEtcdStricter: flags.fromCert !== undefined && credentials.tls?.cert === undefined,
       isChangeoverDue,
       onProgress: progressPrinter(flags, terminal),

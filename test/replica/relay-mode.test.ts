@@ -1,0 +1,31 @@
+import { expect } from 'chai';
+import { RelayKeeper } from '../../src/replica/relay-mode.js';
+import { Cancellation } from '../../src/runtime/cancellation.js';
+import { silentLogger } from '../../src/runtime/logger.js';
+import { seed } from '../support/run-settings.js';
+import { SimulatedCluster } from '../support/simulated-cluster.js';
+
+describe('The keeper of a relay', () => {
+  it('records the route of a relay that has opened before state version 17', async () => {
+    const cluster = await SimulatedCluster.start({ engine: 'omnipaxos', seed });
+    const replica = cluster.replica(1);
+    const view = replica.view.bind(replica);
+    replica.view = () => Object.defineProperty(view(), 'watchesFences', { value: false });
+    const route = { target: 'etcd:2379', urls: ['http://etcd:2379'] };
+    const relay = { setMode: () => undefined };
+    new RelayKeeper({
+      replica,
+      relay,
+      route,
+      clock: cluster.clock,
+      logger: silentLogger,
+      closing: new Cancellation(),
+    }).start();
+    await cluster.pass(1000);
+    expect(replica.administration.relays).to.deep.equal({ replicaIds: [1], routes: [] });
+    replica.view = view;
+    replica.stateChanged.emit();
+    await cluster.pass(1000);
+    expect(replica.administration.relays?.routes).to.deep.equal([{ replicaId: 1, ...route }]);
+  });
+});
