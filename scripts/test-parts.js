@@ -9,6 +9,8 @@ export const parts = {
   labs: 'scenarios/ sim/ contract/ engines/',
   processes: 'processes/',
   system: 'linux/ page/',
+  // These run against each version of etcd.
+  moves: 'differential/fence-holes- differential/way-back- differential/gaps. differential/moves/',
   etcd: 'differential/',
   units: `api/ bench/ check/ cli/ client/ conformance/ etcd-data/ examples/ fuzz/ gateway/ grpc-server/ interop/ mutants/ nodejs/
     replica/ replicated-log/ rpc/ runtime/ scripts/ server/ state/ status/ stress/ tls/ clients-page. package. tidy.`,
