@@ -17,7 +17,7 @@ import { compareKeys } from './compare.js';
 import { importStateOf, sendStep, type Clusters } from './copy.js';
 import { MigrationError, Mismatch, poll, Refusal, withOwnSignal, type Endpoints } from './endpoints.js';
 import { LeaseKeeper } from './leases.js';
-import { clusterIdOf, leaseIdsOf, overdueLeases, respondingClusters, revisionOf } from './reads.js';
+import { clusterIdOf, leaseIdsOf, overdueLeases, revisionOf } from './reads.js';
 import type { Rehearsal } from './rehearsal.js';
 import {
   authDifference,
@@ -28,7 +28,7 @@ import {
   memberAt,
   unnamedMembers,
 } from './restored.js';
-import type { EtcdServers } from './server.js';
+import { look, serversAt, type EtcdServers } from './server.js';
 
 export interface ReturnOptions extends Clusters {
   /** The member id that this run invents for the alarm, unless Synod is already frozen. */
@@ -139,18 +139,12 @@ export class Return {
 
   /** Opens Synod again. Returns its revision, and the loss that the operator has accepted. @throws MigrationError */
   async abort(): Promise<{ revision: number; loss: string | undefined }> {
-    const { servers, synod, acceptsLoss } = this.options;
+    const { synod, acceptsLoss } = this.options;
     const found = await this.#state();
     if (this.standing === 'handed-over') throw new MigrationError('it is too late to abort');
     const { urls = [], loss } = found.freeze?.restored ?? {};
     if (found.freeze !== undefined) {
-      // A fenced etcd still serves reads and renews leases, and someone may have disarmed it.
-      const members = [
-        ...new Set([...servers.named.map(({ calls }) => calls), ...this.#recordedMembers(urls)]),
-      ];
-      const responses = await Promise.all(members.map((member) => respondingClusters(member, true)));
-      const responding = members.find((_, index) => responses[index]?.length !== 0);
-      if (responding !== undefined) await this.#refuseAbort(responding, found.freeze.alarmId);
+      await this.#checkStopped(urls, found.freeze.alarmId);
       if (loss !== undefined && !acceptsLoss)
         throw new Refusal(`an earlier command has found that ${loss}. ${choices}`);
       await this.#thaw(found.freeze.alarmId);
@@ -204,7 +198,8 @@ export class Return {
   async #obstacles(state: ApplyResponse, path: string | undefined): Promise<string[]> {
     const obstacles = obstaclesOf(state);
     if (path !== undefined && existsSync(path)) obstacles.push(`${path} already exists; choose another name`);
-    if ((await respondingClusters(this.options.etcd, true)).length > 0) obstacles.push(etcdResponds);
+    const sightings = await Promise.all(this.options.servers.named.map((server) => look(server)));
+    if (sightings.some(({ kind }) => kind !== 'absent')) obstacles.push(etcdResponds);
     return obstacles;
   }
 
@@ -254,17 +249,22 @@ export class Return {
     await sendStep(this.options, 0, { kind: 'observe-restored', alarmId, restored });
   }
 
-  /** @throws Refusal if the flags do not allow a call to one */
-  #recordedMembers(urls: readonly string[]): Endpoints[] {
-    const { servers, acceptsLoss } = this.options;
-    const members: Endpoints[] = [];
-    for (const url of urls) {
-      const member = memberAt(servers, url);
-      if (member !== undefined) members.push(member);
-      else if (!acceptsLoss)
-        throw new Refusal(`etcd at ${url} cannot be checked; give the flags for etcd that the freeze had`);
+  /** A fenced etcd still serves reads and renews leases, and someone may have disarmed it. @throws MigrationError */
+  async #checkStopped(recordedUrls: readonly string[], alarmId: string): Promise<void> {
+    const { servers, synod, acceptsLoss } = this.options;
+    // etcd can have advertised an address that leads to Synod.
+    const { header } = await synod.call(MaintenanceService.status, {});
+    const all = [...new Set([...servers.named, ...serversAt(servers, recordedUrls)])];
+    const sightings = await Promise.all(all.map(async (server) => ({ server, seen: await look(server) })));
+    for (const { server, seen } of sightings) {
+      if (seen.kind === 'responds' && seen.clusterId !== String(header?.clusterId))
+        await this.#refuseAbort(server.calls, alarmId);
+      const isNamed = servers.named.includes(server);
+      if (seen.kind === 'listens' && (isNamed || !acceptsLoss))
+        throw new Refusal(
+          `a server accepts connections at an address of etcd, and may be a member that is slow (${seen.problem}); stop it, or correct the flags for etcd${isNamed ? '' : '. If it is no member, add --accept-loss'}`,
+        );
     }
-    return members;
   }
 
   async #allMembers(alarmId: string): Promise<Endpoints[]> {

@@ -28,8 +28,6 @@ export class OtherMove extends Refusal {}
 export class Mismatch extends MigrationError {}
 
 const retryMs = 100;
-const noListener =
-  /ECONNREFUSED|ENOTFOUND|EAI_AGAIN|Name resolution failed|ENOENT|EHOSTUNREACH|ENETUNREACH|ETIMEDOUT|no connection within/;
 const passingCodes: readonly CallCode[] = ['UNAVAILABLE', 'DEADLINE_EXCEEDED', 'CANCELLED', 'INTERNAL'];
 
 /** The members of one cluster. Every call of a migration is safe to retry, and fails over between them. */
@@ -83,13 +81,11 @@ export class Endpoints {
 
   /**
    * Calls every member once, and leaves out those that do not respond.
-   * @param isStrict leaves out only those that accept no connection, or send nothing
    * @throws MigrationError if one refuses the call
    */
   async callEach<Request, Response>(
     method: MethodDefinition<Request, Response>,
     request: Request,
-    isStrict = false,
   ): Promise<Response[]> {
     const { timeoutMs, signal } = this;
     const responses: Response[] = [];
@@ -100,10 +96,6 @@ export class Endpoints {
         signal.throwIfAborted();
         if (!(error instanceof CallError)) throw error;
         if (!passingCodes.includes(error.code)) throw this.#failure(error);
-        if (isStrict && error.code !== 'DEADLINE_EXCEEDED' && !noListener.test(error.message))
-          throw new MigrationError(
-            `a server accepts connections at an address of ${this.name}, but the call has failed (${describeCallError(error.message)}); stop it, or correct the flags for TLS`,
-          );
       }
     };
     await Promise.all(this.channels.map(ask));

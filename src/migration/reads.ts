@@ -56,8 +56,8 @@ export async function compactRevisionOf(
 }
 
 /** Asks each endpoint once, and returns the cluster ids of those that respond. */
-export async function respondingClusters(cluster: Endpoints, isStrict = false): Promise<string[]> {
-  const responses = await cluster.callEach(MaintenanceService.status, {}, isStrict);
+export async function respondingClusters(cluster: Endpoints): Promise<string[]> {
+  const responses = await cluster.callEach(MaintenanceService.status, {});
   return responses.map(({ header }) => String(header?.clusterId));
 }
 

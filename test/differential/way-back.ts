@@ -113,6 +113,18 @@ export const describeWayBack = (version: EtcdVersion) =>
     afterEach(stopProcesses);
     after(() => directory.remove());
 
+    it('is aborted once etcd has stopped, even if it has advertised the address of Synod, but not while it is only slow', async () => {
+      await planEtcd(1, `--advertise-client-urls=http://${synod.address}`);
+      await restoreUnwatched();
+      await disarm();
+      await goBack(3);
+      etcd.daemons[0]!.kill('SIGSTOP');
+      expect(await run(3, '--abort', '--timeout', '2s')).to.include('may be a member that is slow');
+      await etcd.stop();
+      await run(0, '--abort');
+      expect(await accepts(atSynod)).to.equal(true);
+    });
+
     it('accepts a time to live that etcd raises to its minimum', async () => {
       await planEtcd(1, '--election-timeout=3000');
       await atSynod(LeaseService.leaseGrant, { ID: 4n, TTL: 4n });
