@@ -25,7 +25,6 @@ import {
   clientUrlsOf,
   leaseDifference,
   lineageOf,
-  memberAt,
   unnamedMembers,
 } from './restored.js';
 import { look, serversAt, type EtcdServers } from './server.js';
@@ -243,7 +242,7 @@ export class Return {
     if (!canWatch) return;
     const urls = new Set(freeze?.restored?.urls);
     const knownCount = urls.size;
-    for (const url of seenUrls) if (memberAt(this.options.servers, url) !== undefined) urls.add(url);
+    for (const url of seenUrls) if (this.options.servers.at(url)?.suitsFlags === true) urls.add(url);
     if (urls.size === knownCount && seenLoss === undefined) return;
     const restored = { urls: [...urls], loss: seenLoss?.slice(0, recordedLossCharacters) };
     await sendStep(this.options, 0, { kind: 'observe-restored', alarmId, restored });

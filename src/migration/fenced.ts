@@ -37,6 +37,8 @@ export type Standing =
 
 /** The writes stop only once a round of catching up is this short, because the pause has one such round. */
 const lagLimitMs = 500;
+/** A round makes about this many calls in turn, however little it has to copy. */
+const callsPerRound = 6;
 /** A shorter pause costs no client its lease, and renewals would prolong it. */
 const renewalDelayMs = 1000;
 const relayPollMs = 10;
@@ -237,11 +239,15 @@ export class FencedMigration {
     await copy.leases.update();
     await copy.catchUp('comparing');
     const endMs = performance.now() + this.options.etcd.timeoutMs;
+    let roundTripMs = Infinity;
     for (;;) {
       await copy.leases.update();
+      const askedMs = performance.now();
+      await copy.sourceRevision();
       const startMs = performance.now();
+      roundTripMs = Math.min(roundTripMs, startMs - askedMs);
       await copy.catchUp('comparing');
-      if (performance.now() - startMs <= lagLimitMs) return;
+      if (performance.now() - startMs <= lagLimitMs + callsPerRound * roundTripMs) return;
       if (performance.now() > endMs)
         throw new MigrationError('Synod does not keep up with the writes to etcd');
     }

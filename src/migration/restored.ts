@@ -7,15 +7,9 @@ import { authChanges } from './auth-changes.js';
 import type { SnapshotContents } from './back-snapshot.js';
 import { compareKeys } from './compare.js';
 import { MigrationError, Mismatch, Refusal, type Endpoints } from './endpoints.js';
-import { headerOf, isReadable, leaseIdsOf, respondingClusters, revisionOf } from './reads.js';
-import type { EtcdServers } from './server.js';
+import { headerOf, isReadable, leaseIdsOf, revisionOf } from './reads.js';
+import { isOfCluster, look, type EtcdServers } from './server.js';
 import { currentAuth } from './source.js';
-
-/** Returns undefined if the flags do not allow a call to this client URL. */
-export function memberAt(servers: EtcdServers, url: string): Endpoints | undefined {
-  const server = servers.at(url);
-  return server?.suitsFlags === true ? server.calls : undefined;
-}
 
 const namedLimit = 5;
 
@@ -26,10 +20,10 @@ function listOf(items: readonly string[]): string {
 
 async function reach(member: Member, clusterId: bigint, servers: EtcdServers): Promise<Endpoints> {
   for (const url of member.clientURLs) {
-    const found = memberAt(servers, url);
-    if (found === undefined || (await respondingClusters(found)).length === 0) continue;
-    const header = await headerOf(found);
-    if (header.clusterId === clusterId && header.memberId === member.ID) return found;
+    const server = servers.at(url);
+    if (server?.suitsFlags !== true) continue;
+    const seen = await look(server);
+    if (isOfCluster(seen, String(clusterId)) && seen.memberId === String(member.ID)) return server.calls;
   }
   throw new MigrationError(
     `the member of etcd with the peer URL ${member.peerURLs.join()} is not in --to, and cannot be reached otherwise; start it, or add it to --to`,

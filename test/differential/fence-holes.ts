@@ -2,8 +2,6 @@
 
 import { expect } from 'chai';
 import { existsSync, renameSync, rmSync, writeFileSync } from 'node:fs';
-import { once } from 'node:events';
-import { connect, createServer, type AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { mock } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -14,6 +12,7 @@ import {
   KVService,
   MaintenanceService,
 } from '../../gen/etcdserverpb/rpc.js';
+import { parseAddress } from '../../src/rpc/address.js';
 import { KeyValueStateMachine } from '../../src/state/machine.js';
 import { latestVersion } from '../../src/state/versions.js';
 import { failure, put } from '../api/etcd/etcd-client.js';
@@ -25,6 +24,7 @@ import { freePorts } from '../support/free-ports.js';
 import { startLocalCluster } from '../support/local-cluster.js';
 import { stopProcesses } from '../support/process.js';
 import { hangLimitMs } from '../support/run-settings.js';
+import { startSlowProxy } from '../support/slow-proxy.js';
 import { until } from '../support/until.js';
 import { callAt, enableAuth, loggedIn, newUser, passwordOf } from '../support/users.js';
 
@@ -347,20 +347,24 @@ export const describeHoles = (version: EtcdVersion) =>
         expect(await run(`${flags} ${from}`)).to.match(/^3 [^]*do not respond/);
     });
 
+    async function fromProxy(roundTripMs: number): Promise<string> {
+      const { proxy, address } = await startSlowProxy(parseAddress(etcd.address), roundTripMs);
+      proxy.unref();
+      return `--from http://127.0.0.1:${address.port}`;
+    }
+
+    it('moves a distant etcd', async () => {
+      await startBoth();
+      expect(await run(`--fence ${await fromProxy(400)}`)).to.match(/^open /);
+    });
+
     it('is confirmed through a load balancer that outlives etcd', async () => {
       await startBoth();
-      const balancer = createServer((client) => {
-        const server = connect(Number(etcd.address.split(':')[1]), '127.0.0.1');
-        for (const side of [client, server]) side.on('error', () => client.destroy());
-        client.pipe(server).pipe(client);
-      }).listen(0, '127.0.0.1');
-      await once(balancer.unref(), 'listening');
-      const from = `--from http://127.0.0.1:${(balancer.address() as AddressInfo).port}`;
+      const from = await fromProxy(0);
       const command = await watch(`--fence ${from}`);
       await etcd.stop();
       expect(await run(`--confirm ${from}`)).to.match(/^0 /);
       expect((await command.exited).exit, command.output).to.equal(0);
-      balancer.close();
     });
 
     it('is refused if the users of etcd would lock the command out of Synod', async () => {

@@ -1,6 +1,4 @@
 import type { Client } from '@grpc/grpc-js';
-import { once } from 'node:events';
-import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import { KVServiceService as definition } from '../../gen/synod/kv/v1/kv.js';
 import { realClock } from '../../src/nodejs/clock.js';
 import type { Address } from '../../src/rpc/address.js';
@@ -12,28 +10,12 @@ import { silentLogger } from '../../src/runtime/logger.js';
 import { CredentialFiles } from '../../src/tls/credential-files.js';
 import { forLoopback, TestAuthority } from '../support/certificates.js';
 import { hangLimitMs } from '../support/run-settings.js';
+import { startSlowProxy } from '../support/slow-proxy.js';
 import { until } from '../support/until.js';
 
 const roundTripMs = 900;
 const anyPort = { kind: 'tcp', host: '127.0.0.1', port: 0 } as const;
 const options = { timeoutMs: hangLimitMs };
-
-function forward(from: Socket, to: Socket, delayMs: number): void {
-  from.on('data', (chunk) => setTimeout(() => to.write(chunk), delayMs));
-  from.on('error', () => undefined);
-  from.on('close', () => to.destroy());
-}
-
-async function startSlowProxy(target: Address) {
-  const proxy = createServer((client) => {
-    const server = connect(target);
-    forward(client, server, 0);
-    // As on a real link, even the greeting of the server takes a whole round trip.
-    forward(server, client, roundTripMs);
-  }).listen(anyPort);
-  await once(proxy, 'listening');
-  return { proxy, address: { ...anyPort, port: (proxy.address() as AddressInfo).port } };
-}
 
 const calls: Record<string, (channel: Client) => Promise<unknown>> = {
   client: (channel) => unaryCall(channel, definition.openSession)({}, options),
@@ -56,7 +38,7 @@ describe(`a server with a round trip of ${roundTripMs} ms`, () => {
   }
 
   it('is reached by the only attempt of a command', async () => {
-    const { proxy, address } = await startSlowProxy(await listen(undefined));
+    const { proxy, address } = await startSlowProxy(await listen(undefined), roundTripMs);
     cleanups.push(() => proxy.close());
     const channel = openSingleUseChannel(address);
     cleanups.push(() => channel.close());
@@ -69,7 +51,7 @@ describe(`a server with a round trip of ${roundTripMs} ms`, () => {
         const authority = new TestAuthority();
         cleanups.push(() => authority.remove());
         const target = await listen(hasTls ? authority : undefined);
-        const { proxy, address } = await startSlowProxy(target);
+        const { proxy, address } = await startSlowProxy(target, roundTripMs);
         cleanups.push(() => proxy.close());
         const files = new CredentialFiles({ ca: authority.ca });
         const channel = openChannel(address, [], hasTls ? { files, expects: 'host' } : undefined);
