@@ -56,6 +56,7 @@ interface Servers {
 export class Site {
   readonly slowMembers = new Set<number>();
   readonly members: number[];
+  #lastChange = Promise.resolve();
 
   private constructor(
     readonly layout: Layout,
@@ -136,37 +137,45 @@ export class Site {
     return response.ok;
   }
 
-  async stop(members: readonly number[]): Promise<void> {
-    for (const index of members) {
-      await this.servers.etcd.daemons[index]?.stop();
-      this.slowMembers.delete(index);
-    }
-    await this.#awaitLeader();
+  stop(members: readonly number[]): Promise<void> {
+    return this.#inTurn(async () => {
+      for (const index of members) {
+        await this.servers.etcd.daemons[index]?.stop();
+        this.slowMembers.delete(index);
+      }
+      await this.#awaitLeader();
+    });
   }
 
-  async stopAll(): Promise<void> {
-    await this.servers.etcd.stop();
-    this.slowMembers.clear();
+  stopAll(): Promise<void> {
+    return this.#inTurn(async () => {
+      await this.servers.etcd.stop();
+      this.slowMembers.clear();
+    });
   }
 
   /** Starts the members that are stopped, and lets the slow ones continue. */
-  async start(members = this.members): Promise<void> {
-    const { etcd } = this.servers;
-    const stopped = members.filter((index) => !this.runningMembers.includes(index));
-    const started = stopped.map((index) =>
-      etcd.launch(index).until('etcd listens', () => acceptsConnections(etcd.addresses[index] ?? '')),
-    );
-    await Promise.all(started);
-    for (const index of members) if (this.slowMembers.delete(index)) etcd.daemons[index]?.kill('SIGCONT');
-    await this.#awaitLeader();
+  start(members = this.members): Promise<void> {
+    return this.#inTurn(async () => {
+      const { etcd } = this.servers;
+      const stopped = members.filter((index) => !this.runningMembers.includes(index));
+      const started = stopped.map((index) =>
+        etcd.launch(index).until('etcd listens', () => acceptsConnections(etcd.addresses[index] ?? '')),
+      );
+      await Promise.all(started);
+      for (const index of members) if (this.slowMembers.delete(index)) etcd.daemons[index]?.kill('SIGCONT');
+      await this.#awaitLeader();
+    });
   }
 
-  async slowDown(members: readonly number[]): Promise<void> {
-    for (const index of members) {
-      this.servers.etcd.daemons[index]?.kill('SIGSTOP');
-      this.slowMembers.add(index);
-    }
-    await this.#awaitLeader();
+  slowDown(members: readonly number[]): Promise<void> {
+    return this.#inTurn(async () => {
+      for (const index of members) {
+        this.servers.etcd.daemons[index]?.kill('SIGSTOP');
+        this.slowMembers.add(index);
+      }
+      await this.#awaitLeader();
+    });
   }
 
   /** Does what `etcdctl alarm disarm` does, or clears only the alarms of one type. */
@@ -215,6 +224,13 @@ export class Site {
     for (const index of synod.addresses.keys()) await rm(synod.directoryOf(index), { recursive: true });
     if (this.layout.relay !== 'none') this.#relayTo(etcd.address);
     await synod.start();
+  }
+
+  /** An incident during a command must not kill a member whose start another action is waiting for. */
+  #inTurn(change: () => Promise<void>): Promise<void> {
+    const done = this.#lastChange.then(change);
+    this.#lastChange = done.catch(() => undefined);
+    return done;
   }
 
   #relayTo(address: string): void {
