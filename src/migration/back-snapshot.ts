@@ -1,4 +1,4 @@
-/** The snapshot from which the operator restores etcd. It also tells the way back what leases and users to expect, at no call for each. */
+/** The snapshot from which the operator restores etcd. The way back also reads the expected leases and users from it, which saves a call for each. */
 
 import { existsSync } from 'node:fs';
 import { mkdtemp, open, rm } from 'node:fs/promises';

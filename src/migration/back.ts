@@ -17,6 +17,7 @@ import { compareKeys } from './compare.js';
 import { importStateOf, sendStep, type Clusters } from './copy.js';
 import { MigrationError, Mismatch, poll, Refusal, withOwnSignal, type Endpoints } from './endpoints.js';
 import { LeaseKeeper } from './leases.js';
+import { loginObstacle, type Login } from './login.js';
 import { clusterIdOf, leaseIdsOf, overdueLeases, revisionOf } from './reads.js';
 import type { Rehearsal } from './rehearsal.js';
 import {
@@ -34,8 +35,8 @@ export interface ReturnOptions extends Clusters {
   readonly alarmId: string;
   readonly acceptsLoss: boolean;
   readonly servers: EtcdServers;
-  /** Returns why an etcd with these users would refuse this run. */
-  readonly loginObstacle: (auth: Auth) => Promise<string | undefined>;
+  /** That of the calls to etcd. */
+  readonly login: Login;
   readonly onNote: (text: string) => void;
 }
 
@@ -169,8 +170,8 @@ export class Return {
     const leases = (await leaseIdsOf(synod)).size;
     const saveMs = Math.round(savedMs - startMs);
     const compareMs = Math.round(performance.now() - savedMs);
-    const loginObstacle = await this.options.loginObstacle(saved.auth);
-    if (loginObstacle !== undefined) obstacles.push(loginObstacle);
+    const refusal = await loginObstacle(this.options.login, saved.auth);
+    if (refusal !== undefined) obstacles.push(refusal);
     const figures = { revision, keys, leases, snapshotBytes: saved.bytes, saveMs, compareMs };
     return { figures, obstacles, notes: notesOf(state, saved) };
   }
@@ -208,8 +209,8 @@ export class Return {
     const [obstacle] = await this.#obstacles(found, path);
     if (obstacle !== undefined) throw new MigrationError(obstacle);
     const { auth } = await trySnapshot(this.options.synod, dirname(path));
-    const loginObstacle = await this.options.loginObstacle(auth);
-    if (loginObstacle !== undefined) throw new MigrationError(loginObstacle);
+    const refusal = await loginObstacle(this.options.login, auth);
+    if (refusal !== undefined) throw new MigrationError(refusal);
   }
 
   /** If the first snapshot fails, no etcd can have it, so Synod thaws. */
@@ -230,13 +231,13 @@ export class Return {
       if (alarmId === ownId && !synod.signal.aborted) await this.#thaw(ownId);
       throw error;
     });
-    const loginObstacle = alarmId === ownId ? undefined : await this.options.loginObstacle(saved.auth);
-    if (loginObstacle !== undefined && !this.options.acceptsLoss) throw new MigrationError(loginObstacle);
+    const refusal = alarmId === ownId ? undefined : await loginObstacle(this.options.login, saved.auth);
+    if (refusal !== undefined && !this.options.acceptsLoss) throw new MigrationError(refusal);
     onNote(`Synod is frozen: restore ${path} with etcd's own etcdutl on each member, and start etcd`);
     return { alarmId, saved };
   }
 
-  /** Lets a later command know the restored etcd, whatever its `--to` is, and although that etcd has stopped. */
+  /** Lets a later command know the restored etcd, with any `--to`, and although that etcd has stopped. */
   async #record(alarmId: string, seenUrls: readonly string[], seenLoss?: string): Promise<void> {
     const { canWatch, freeze } = await this.#state();
     if (!canWatch) return;

@@ -5,6 +5,7 @@ import { formatAddress } from '../rpc/address.js';
 import { isRelay } from '../rpc/relay-probe.js';
 import type { Auth } from '../state/auth/auth.js';
 import type { MigrationOptions } from './copy.js';
+import { loginObstacle, type Login } from './login.js';
 import { findMembers, type FoundMember } from './members.js';
 import { otherSource } from './migration.js';
 import { look, serversAt, type EtcdServers } from './server.js';
@@ -16,8 +17,8 @@ export interface FenceOptions extends MigrationOptions {
   readonly alarmId: string;
   /** Whether the calls to Synod identify a user. */
   readonly hasCredentials: boolean;
-  /** Returns why a Synod with these users, and without an access file, would refuse this run. */
-  readonly loginObstacle: (auth: Auth) => Promise<string | undefined>;
+  /** That of the calls to Synod. */
+  readonly login: Login;
   /** Goes on although the fence has lapsed, or although an address cannot be checked. */
   readonly acceptsLoss: boolean;
   /** Fences an etcd that then lets any user change users and roles. */
@@ -46,13 +47,13 @@ const forgetsLosses =
 
 /** Describes who would be locked out once Synod has these users; undefined if no client would be. The command must go on after the opening. */
 export async function accessObstacle(
-  { hasCredentials, loginObstacle }: FenceOptions,
+  { hasCredentials, login }: FenceOptions,
   { hasAccessFile }: ApplyResponse,
   auth: Auth,
 ): Promise<string | undefined> {
   if (hasAccessFile) return auth.isEnabled ? undefined : locksClientsOut;
   // `checkSource` reports missing credentials, before any snapshot.
-  return hasCredentials ? loginObstacle(auth) : undefined;
+  return hasCredentials ? loginObstacle(login, auth) : undefined;
 }
 
 function addUnchecked(findings: Findings, { acceptsLoss }: FenceOptions, problem: string): void {

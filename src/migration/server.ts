@@ -4,14 +4,12 @@ import { once } from 'node:events';
 import { connect } from 'node:net';
 import { MaintenanceService, type StatusResponse } from '../../gen/etcdserverpb/rpc.js';
 import type { Address } from '../rpc/address.js';
+import type { PageSource } from '../rpc/http1-get.js';
 import { needsLogin } from '../rpc/login.js';
-import type { ConnectionTls } from '../tls/connect.js';
 import { MigrationError, type Endpoints } from './endpoints.js';
 
-export interface EtcdServer {
+export interface EtcdServer extends PageSource {
   readonly url: string;
-  readonly address: Address;
-  readonly tls: ConnectionTls | undefined;
   /** Whether a named URL has the same scheme. The credentials may work only with TLS, or only without it. */
   readonly suitsFlags: boolean;
   /** Its calls do not fail over. */

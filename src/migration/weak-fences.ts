@@ -1,10 +1,7 @@
 // Older releases of etcd have holes in the alarm that is the fence. docs/reference/fence.md has the table.
 
-import { once } from 'node:events';
-import { get, type IncomingMessage } from 'node:http';
-import { connect } from 'node:net';
 import { AuthService, type StatusResponse } from '../../gen/etcdserverpb/rpc.js';
-import { secureSocket } from '../tls/connect.js';
+import { getPage } from '../rpc/http1-get.js';
 import { MigrationError, type Endpoints } from './endpoints.js';
 import type { EtcdServer } from './server.js';
 import { hasAuth } from './source.js';
@@ -38,35 +35,15 @@ export async function isAuthEnabled(etcd: Endpoints): Promise<boolean> {
 /** etcd's metrics take about 200 kB. */
 const metricsLimitBytes = 8 * 2 ** 20;
 
-async function quotaIn(metrics: IncomingMessage): Promise<number | undefined> {
-  let text = '';
-  for await (const chunk of metrics) {
-    text += String(chunk);
-    if (text.length > metricsLimitBytes) return undefined;
-  }
-  const quotaBytes = Number(/^etcd_server_quota_backend_bytes (\S+)$/m.exec(text)?.[1]);
-  return Number.isFinite(quotaBytes) ? quotaBytes : undefined;
-}
-
 /** Before etcd 3.6, only the metrics have the quota. Returns undefined if the client port does not serve them, and 0 or less without a quota. */
-export async function quotaBytesOf({ address, tls, calls }: EtcdServer): Promise<number | undefined> {
-  const host = address.kind === 'tcp' ? address.host : 'localhost';
-  const socket = connect({ ...address, signal: calls.signal });
-  const timer = setTimeout(() => socket.destroy(new Error('no response in time')), calls.timeoutMs);
-  try {
-    await once(socket, 'connect');
-    const connection = tls === undefined ? socket : await secureSocket(socket, host, tls, 'http/1.1');
-    const metrics = await new Promise<IncomingMessage>((resolve, reject) => {
-      get({ host, path: '/metrics', createConnection: () => connection }, resolve).on('error', reject);
-    });
-    return await quotaIn(metrics);
-  } catch {
-    calls.signal.throwIfAborted();
-    return undefined;
-  } finally {
-    clearTimeout(timer);
-    socket.destroy();
-  }
+export async function quotaBytesOf(server: EtcdServer): Promise<number | undefined> {
+  const { timeoutMs, signal } = server.calls;
+  const metrics = await getPage(server, '/metrics', { bytes: metricsLimitBytes, timeoutMs, signal }).catch(
+    () => '',
+  );
+  signal.throwIfAborted();
+  const quotaBytes = Number(/^etcd_server_quota_backend_bytes (\S+)$/m.exec(metrics)?.[1]);
+  return Number.isFinite(quotaBytes) ? quotaBytes : undefined;
 }
 
 /**

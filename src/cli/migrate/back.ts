@@ -1,10 +1,10 @@
 import { Return, type ReturnStanding } from '../../migration/back.js';
+import type { Login } from '../../migration/login.js';
 import { passwordFrom } from '../credentials.js';
 import { wrongUsage, type ExitCode } from '../errors.js';
 import { printFields } from '../snapshot/commands.js';
 import type { Terminal } from '../terminal.js';
-import { urlsOf, withClusters, type EtcdFlags, type SynodFlags } from './clusters.js';
-import { loginObstacle, type Login } from './login.js';
+import { matchesHash, urlsOf, withClusters, type EtcdFlags, type SynodFlags } from './clusters.js';
 import { failureOf, printRehearsal } from './output.js';
 
 interface BackFlags extends SynodFlags {
@@ -39,12 +39,12 @@ const etcdFlagsOf = (flags: BackFlags): EtcdFlags => ({
   passwordFile: flags.toPasswordFile,
 });
 
-function loginOf(flags: EtcdFlags): Login {
+function loginOf(flags: EtcdFlags, signal: AbortSignal): Login {
   const { user, passwordFile } = flags;
   const password =
     user === undefined ? '' : passwordFrom(passwordFile, '--to-password-file', 'SYNOD_TO_PASSWORD');
   const cert = urlsOf(flags).every(({ hasTls }) => hasTls) ? flags.cert : undefined;
-  return { store: 'etcd', user, password, cert };
+  return { store: 'etcd', user, cert, hasPassword: (hash) => matchesHash(password, hash, signal) };
 }
 
 /** @throws CommandFailure */
@@ -56,7 +56,7 @@ export function migrateBackCommand(flags: BackFlags, terminal: Terminal): Promis
     const back = new Return({
       ...clusters,
       acceptsLoss: flags.acceptLoss === true,
-      loginObstacle: (auth) => loginObstacle(loginOf(etcdFlags), auth, clusters.etcd.signal),
+      login: loginOf(etcdFlags, clusters.etcd.signal),
     });
     try {
       if (dryRun) return printRehearsal(await back.rehearse(snapshot), flags, terminal);

@@ -9,6 +9,7 @@ import { clientFiles, openClientChannel, type ClientCredentials } from '../../rp
 import { passwordLogin } from '../../rpc/login.js';
 import { importKey } from '../../rpc/metadata.js';
 import { errorMessage } from '../../runtime/errors.js';
+import { BcryptPasswords } from '../../server/bcrypt.js';
 import type { ConnectionTls } from '../../tls/connect.js';
 import { clientCredentials, passwordFrom, tlsFiles, type CredentialFlags } from '../credentials.js';
 import { wrongUsage } from '../errors.js';
@@ -129,6 +130,12 @@ function channelsToSynod(flags: SynodFlags, credentials: ClientCredentials, run:
     });
   return flags.endpoints.map((endpoint) => openClientChannel(parseAddress(endpoint), credentials, [withRun]));
 }
+
+/** Applies only to new hashes, and none is made here. */
+const bcryptCost = 4;
+
+export const matchesHash = (password: string, hash: string, signal: AbortSignal): Promise<boolean> =>
+  new BcryptPasswords(bcryptCost).matches(password, hash, { connection: {}, signal });
 
 export interface Connected extends Clusters {
   readonly servers: EtcdServers;

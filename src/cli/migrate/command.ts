@@ -4,6 +4,7 @@ import type { MigrationOptions, MigrationProgress } from '../../migration/copy.j
 import { MigrationError } from '../../migration/endpoints.js';
 import type { FenceOptions } from '../../migration/conditions.js';
 import { FencedMigration, type Standing } from '../../migration/fenced.js';
+import type { Login } from '../../migration/login.js';
 import { Migration } from '../../migration/migration.js';
 import { rehearse } from '../../migration/rehearsal.js';
 import { Trial } from '../../migration/trial.js';
@@ -12,8 +13,7 @@ import { exitCodes, wrongUsage, type ExitCode } from '../errors.js';
 import { formatSize } from '../format.js';
 import { printFields } from '../snapshot/commands.js';
 import type { Terminal } from '../terminal.js';
-import { withClusters, type EtcdFlags, type SynodFlags } from './clusters.js';
-import { loginObstacle, type Login } from './login.js';
+import { matchesHash, withClusters, type EtcdFlags, type SynodFlags } from './clusters.js';
 import { failureOf, printRehearsal } from './output.js';
 
 interface MigrateFlags extends SynodFlags {
@@ -173,13 +173,18 @@ export function migrateCommand(flags: MigrateFlags, terminal: Terminal): Promise
   const isChangeoverDue = changeoverTrigger(flags, terminal);
   return withClusters(flags, etcdFlagsOf(flags), terminal, ({ credentials, ...clusters }) => {
     const { user, password = '' } = credentials;
-    const login: Login = { store: 'Synod', user, password, cert: flags.cert };
+    const login: Login = {
+      store: 'Synod',
+      user,
+      cert: flags.cert,
+      hasPassword: (hash) => matchesHash(password, hash, clusters.etcd.signal),
+    };
     const options: FenceOptions = {
       ...clusters,
       acceptsLoss: flags.acceptLoss === true,
       acceptsAuthRisk: flags.acceptAuthRisk === true,
       hasCredentials: (credentials.user ?? credentials.token ?? credentials.tls?.cert) !== undefined,
-      loginObstacle: (auth) => loginObstacle(login, auth, clusters.etcd.signal),
+      login,
       isEtcdStricter: flags.fromCert !== undefined && credentials.tls?.cert === undefined,
       isChangeoverDue,
       onProgress: progressPrinter(flags, terminal),

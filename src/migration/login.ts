@@ -2,24 +2,23 @@
 
 import { X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
-import { storedName } from '../../api/access/stored-users.js';
-import { BcryptPasswords } from '../../server/bcrypt.js';
-import { root, type Auth } from '../../state/auth/auth.js';
+import { toBinaryString } from '../runtime/bytes.js';
+import { root, type Auth, type StoredUser } from '../state/auth/auth.js';
 
 export interface Login {
   /** The store that gets the users. */
   readonly store: 'Synod' | 'etcd';
   readonly user: string | undefined;
-  readonly password: string;
+  /** Whether the password of `user` has this hash. */
+  readonly hasPassword: (hash: string) => Promise<boolean>;
   /** The path of the client certificate, if every connection presents it. */
   readonly cert: string | undefined;
 }
 
-/** Applies only to new hashes, and none is made here. */
-const bcryptCost = 4;
+const userOf = ({ users }: Auth, name: string): StoredUser | undefined =>
+  users.get(toBinaryString(Buffer.from(name)));
 
-const isRoot = ({ users }: Auth, name: string): boolean =>
-  users.get(storedName(name))?.roles.includes(root) === true;
+const isRoot = (auth: Auth, name: string): boolean => userOf(auth, name)?.roles.includes(root) === true;
 
 async function userOfCertificate(path: string): Promise<string | undefined> {
   const { subject } = new X509Certificate(await readFile(path)).toLegacyObject();
@@ -28,9 +27,8 @@ async function userOfCertificate(path: string): Promise<string | undefined> {
 
 /** Returns why the store would refuse the command once it has these users. */
 export async function loginObstacle(
-  { store, user, password, cert }: Login,
+  { store, user, hasPassword, cert }: Login,
   auth: Auth,
-  signal: AbortSignal,
 ): Promise<string | undefined> {
   if (!auth.isEnabled) return undefined;
   const flag = store === 'etcd' ? '--to-' : '--';
@@ -42,10 +40,10 @@ export async function loginObstacle(
   }
   if (!isRoot(auth, user))
     return `${flag}user ${user} is no user with the role root among those that ${store} will get`;
-  const hash = auth.users.get(storedName(user))?.passwordHash;
+  const hash = userOf(auth, user)?.passwordHash;
   if (hash === undefined)
     return `${flag}user ${user} has no password; give its certificate in ${flag}cert instead`;
-  const isCorrect = await new BcryptPasswords(bcryptCost).matches(password, hash, { connection: {}, signal });
+  const isCorrect = await hasPassword(hash);
   return isCorrect
     ? undefined
     : `the password of ${flag}user ${user} is wrong; ${store} will have the one in ${source}`;
