@@ -22,7 +22,7 @@ export const upgradeMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'state/writes/apply.js',
-        find: 'operation, state.admits, budget',
+        find: 'operation, admits, budget',
         replace: 'operation, undefined, budget',
       },
     ],
