@@ -1,19 +1,19 @@
 import { setV8Flag } from './v8-flags.js';
 
+// These change while V8 compiles in the background. It aborts if `--max-inlined-bytecode-size` falls then, so that limit must stay.
 const flags = [
   // A function is optimized after fewer calls.
   '--interrupt-budget=12000',
   // Long functions do not wait for the short ones that they would inline, which then need no compilation of their own.
   '--bytecode-size-allowance-per-tick=5000',
   '--max-bytecode-size-for-early-opt=0',
-  // Long functions and the bodies of loops are compiled only once.
-  '--max-inlined-bytecode-size=100',
+  // The bodies of loops are compiled only once.
   '--no-turbo-loop-peeling',
 ];
 
 /**
  * A request passes through hundreds of short functions, which V8 optimizes late and at a high cost. These settings make it compile
- * them sooner and in smaller units. Node.js 26 has a cheaper compiler for that phase, and gains nothing from such settings.
+ * them sooner. Node.js 26 has a cheaper compiler for that phase, and gains nothing from such settings.
  */
 export function optimizeSooner(): void {
   if (!process.versions.node.startsWith('20.')) return;
