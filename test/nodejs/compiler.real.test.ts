@@ -19,8 +19,10 @@ const program = `
 
 describe('the settings of the compiler', () => {
   it('can change while it compiles', () => {
-    const { status, signal } = spawnSync(process.execPath, ['--input-type=module', '--eval', program], {
-      stdio: 'ignore',
+    // On the command line, the flag in the program would count as a setting of the user.
+    const { status, signal } = spawnSync(process.execPath, ['--input-type=module'], {
+      input: program,
+      stdio: ['pipe', 'ignore', 'ignore'],
     });
     expect([status, signal]).to.deep.equal([0, null]);
   });
