@@ -9,7 +9,9 @@ const synod = synodProgram(new FakeTerminal(), () => undefined);
 
 /** The words of a command that name no subcommand or flag of synod, no target or variable of make, or no file of the clone. */
 export function unknownNames(line: string): string[] {
-  const words = splitWords(line.replace(/^([A-Z_]+=("[^"]*"|[^\s"]+) )+/, '').replace(/ (\||&&|;) .*/, ''));
+  const words = splitWords(
+    line.replace(/^([A-Z_]+=("[^"]*"|'[^']*'|[^\s"']+) )+/, '').replace(/ (\||&&|;) .*/, ''),
+  );
   const [program = '', ...rest] = words;
   return [
     ...(/^(\.\/)?synod$/.test(program) ? unknownToSynod(rest) : []),
