@@ -15,7 +15,7 @@ export interface Options {
   readonly page?: string;
 }
 
-const names = [...rowNames, 'failover', 'bulk'];
+const names = [...rowNames, 'failover', 'sick-member', 'bulk'];
 
 function parseRows(text: string): string[] {
   const selected = text.split(',');

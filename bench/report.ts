@@ -14,13 +14,20 @@ export interface Results {
   readonly pausesMs: Map<number, number[]>;
   /** By the title of the operation. */
   readonly bulkSeconds: Map<string, number>;
+  /** Figures that a part has formatted itself, by the heading of their table and then by the title of their row. */
+  readonly tables: Map<string, Map<string, string>>;
 }
 
 export const noResults = (): Omit<Results, 'name'> => ({
   samples: new Map(),
   pausesMs: new Map(),
   bulkSeconds: new Map(),
+  tables: new Map(),
 });
+
+export function addCell({ tables }: Results, heading: string, title: string, cell: string): void {
+  tables.set(heading, new Map([...(tables.get(heading) ?? []), [title, cell]]));
+}
 
 type Figure = (samples: readonly Sample[]) => number;
 
@@ -34,7 +41,7 @@ const p99Ms: Figure = (samples) => median(samples.map((sample) => sample.p99Ms))
 const anonymousMiB: Figure = (samples) => median(samples.map((sample) => sample.anonymousBytes)) / 2 ** 20;
 const mappedMiB: Figure = (samples) => median(samples.map((sample) => sample.mappedBytes)) / 2 ** 20;
 
-const formatted = (value: number): string =>
+export const formatted = (value: number): string =>
   value < 100 ? value.toFixed(1) : Math.round(value).toLocaleString('en-US');
 const marked = (text: string, isWorse: boolean): string => (isWorse ? `**${text}**` : text);
 
@@ -123,8 +130,16 @@ function paragraphsOfBulk(own: Results, other: Results): string[] {
   return [tableOf(['One member with 1 GB', `${own.name}, s`, `${other.name}, s`, 'Ratio of times'], rows)];
 }
 
+const paragraphsOfTables = (own: Results, other: Results): string[] =>
+  [...own.tables].map(([heading, cells]) =>
+    tableOf(
+      [heading, own.name, other.name],
+      [...cells].map(([title, cell]) => [title, cell, other.tables.get(heading)?.get(title) ?? '–']),
+    ),
+  );
+
 export const reportOf = (own: Results, other: Results): string =>
-  [paragraphsOfRows, paragraphsOfPauses, paragraphsOfBulk]
+  [paragraphsOfRows, paragraphsOfPauses, paragraphsOfBulk, paragraphsOfTables]
     .flatMap((paragraphsOf) => paragraphsOf(own, other))
     .join('\n\n');
 

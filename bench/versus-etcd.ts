@@ -10,6 +10,7 @@ import { measureBulk } from './parts/bulk.js';
 import { measureFailover } from './parts/failover.js';
 import { note, type Run } from './parts/run.js';
 import { measureSeries } from './parts/series.js';
+import { measureSickMembers } from './parts/sick-member.js';
 import { noResults, reportOf, withReport } from './report.js';
 import { measureSyncMs } from './systems/disk.js';
 import { etcd } from './systems/etcd.js';
@@ -34,6 +35,7 @@ const parts: readonly Part[] = [
   })),
   ...[
     { name: 'failover', measure: measureFailover },
+    { name: 'sick-member', measure: measureSickMembers },
     { name: 'bulk', measure: measureBulk },
   ].filter(({ name }) => only.includes(name)),
 ];

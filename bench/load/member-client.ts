@@ -27,7 +27,8 @@ export class MemberClient {
   readonly #client: Client;
 
   constructor(cluster: Cluster, port: number) {
-    this.#client = new Client(`127.0.0.1:${port}`, credentialsOf(cluster), {
+    const host = cluster.hosts?.[cluster.ports.indexOf(port)] ?? '127.0.0.1';
+    this.#client = new Client(`${host}:${port}`, credentialsOf(cluster), {
       'grpc.initial_reconnect_backoff_ms': 100,
       'grpc.max_reconnect_backoff_ms': 100,
       'grpc.use_local_subchannel_pool': 1,
@@ -35,9 +36,21 @@ export class MemberClient {
     });
   }
 
-  async put(key: string, timeoutMs: number): Promise<void> {
-    const request = { ...PutRequest.decode(Buffer.alloc(0)), key: Buffer.from(key), value: randomBytes(256) };
+  async put(key: string, timeoutMs: number, valueBytes = 256): Promise<void> {
+    const request = {
+      ...PutRequest.decode(Buffer.alloc(0)),
+      key: Buffer.from(key),
+      value: randomBytes(valueBytes),
+    };
     await this.#call(KVService.put, request, timeoutMs);
+  }
+
+  async get(key: string, timeoutMs: number): Promise<void> {
+    await this.#call(
+      KVService.range,
+      { ...RangeRequest.decode(Buffer.alloc(0)), key: Buffer.from(key) },
+      timeoutMs,
+    );
   }
 
   /** The read is serializable, so a learner serves it too. */

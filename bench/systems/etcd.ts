@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { untilServing } from '../load/member-client.js';
 import { goProgram, run } from './programs.js';
-import { tlsFlags, type System } from './system.js';
+import { loopback, tlsFlags, type System } from './system.js';
 import type { Workspace } from './workspace.js';
 
 /** etcd checks the address of a peer, which only the server certificate of `synod certs` contains. */
@@ -31,27 +31,36 @@ const timeoutFlags = (electionTimeoutMs: number | undefined): string[] =>
 export const etcd = (workspace: Workspace, program: string): System => ({
   name: 'etcd',
   version: /^etcd Version: (\S+)/.exec(run(program, ['--version']))?.[1] ?? 'of an unknown version',
+  checkout: undefined,
   commandOf: (name, words) => [name === 'etcd' ? program : goProgram(name), words],
-  start: async (directory, { certificates, roundTripMs, electionTimeoutMs } = {}) => {
+  start: async (directory, { certificates, roundTripMs, electionTimeoutMs, network = loopback } = {}) => {
     const ports = await workspace.freePorts(3);
     const peerPorts = await workspace.freePorts(3);
     const listenPorts = await workspace.portsBehind(peerPorts, roundTripMs);
-    const url = (port = 0): string => `${certificates === undefined ? 'http' : 'https'}://127.0.0.1:${port}`;
-    const members = peerPorts.map((port, index) => `m${index}=${url(port)}`).join(',');
-    const processes = ports.map((port, index) =>
-      workspace.serve(program, [
-        `--name=m${index}`,
-        `--data-dir=${join(directory, String(index + 1))}`,
-        `--listen-client-urls=${url(port)}`,
-        `--advertise-client-urls=${url(port)}`,
-        `--listen-peer-urls=${url(listenPorts[index])}`,
-        `--initial-advertise-peer-urls=${url(peerPorts[index])}`,
-        `--initial-cluster=${members}`,
-        ...etcdFlags,
-        ...timeoutFlags(electionTimeoutMs),
-        ...tlsFlags(certificates, tlsFiles),
-      ]),
+    const hosts = ports.map((_, index) => network.address(index + 1));
+    const urlsAt = (at: readonly number[]): string[] =>
+      at.map((port, index) => `${certificates === undefined ? 'http' : 'https'}://${hosts[index]}:${port}`);
+    const members = urlsAt(peerPorts)
+      .map((url, index) => `m${index}=${url}`)
+      .join(',');
+    const processes = urlsAt(ports).map((url, index) =>
+      workspace.serve(
+        program,
+        [
+          `--name=m${index}`,
+          `--data-dir=${join(directory, String(index + 1))}`,
+          `--listen-client-urls=${url}`,
+          `--advertise-client-urls=${url}`,
+          `--listen-peer-urls=${urlsAt(listenPorts)[index]}`,
+          `--initial-advertise-peer-urls=${urlsAt(peerPorts)[index]}`,
+          `--initial-cluster=${members}`,
+          ...etcdFlags,
+          ...timeoutFlags(electionTimeoutMs),
+          ...tlsFlags(certificates, tlsFiles),
+        ],
+        network.on(index + 1),
+      ),
     );
-    return await untilServing({ name: 'etcd', processes, ports, certificates });
+    return await untilServing({ name: 'etcd', processes, ports, hosts, certificates });
   },
 });

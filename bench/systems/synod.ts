@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { untilServing } from '../load/member-client.js';
 import { ownCheckout } from './programs.js';
-import { tlsFlags, type System } from './system.js';
+import { loopback, tlsFlags, type System } from './system.js';
 import type { Workspace } from './workspace.js';
 
 export const programIn = (checkout: string): string => join(checkout, 'build/src/cli/main.js');
@@ -30,27 +30,34 @@ export const synod = (
 ): System => ({
   name,
   version: versionOf(checkout),
+  checkout,
   commandOf: (program, words) => [process.execPath, [programIn(checkout), program, ...words]],
-  start: async (directory, { certificates, roundTripMs, electionTimeoutMs } = {}) => {
+  start: async (directory, { certificates, roundTripMs, electionTimeoutMs, network = loopback } = {}) => {
     const ports = await workspace.freePorts(3);
     const peerPorts = await workspace.freePorts(3);
     const listenPorts = await workspace.portsBehind(peerPorts, roundTripMs);
-    const peers = peerPorts.map((port, index) => `${index + 1}=127.0.0.1:${port}`).join(',');
+    const hosts = ports.map((_, index) => network.address(index + 1));
+    const peers = peerPorts.map((port, index) => `${index + 1}=${hosts[index]}:${port}`).join(',');
     const processes = ports.map((port, index) =>
-      workspace.serve(process.execPath, [
-        programIn(checkout),
-        'serve',
-        `--id=${index + 1}`,
-        `--peers=${peers}`,
-        `--listen=127.0.0.1:${port}`,
-        `--peer-listen=127.0.0.1:${listenPorts[index]}`,
-        `--data-dir=${join(directory, String(index + 1))}`,
-        '--log-level=error',
-        ...(electionTimeoutMs === undefined ? [] : [`--election-timeout=${electionTimeoutMs}ms`]),
-        ...tlsFlags(certificates, tlsFiles),
-        ...(index === 0 ? flagsOfFirst : []),
-      ]),
+      workspace.serve(
+        process.execPath,
+        [
+          programIn(checkout),
+          'serve',
+          `--id=${index + 1}`,
+          `--peers=${peers}`,
+          `--listen=${hosts[index]}:${port}`,
+          `--peer-listen=${hosts[index]}:${listenPorts[index]}`,
+          `--data-dir=${join(directory, String(index + 1))}`,
+          '--log-level=error',
+          ...(electionTimeoutMs === undefined ? [] : [`--election-timeout=${electionTimeoutMs}ms`]),
+          ...tlsFlags(certificates, tlsFiles),
+          ...(network === loopback ? [] : ['--insecure']),
+          ...(index === 0 ? flagsOfFirst : []),
+        ],
+        network.on(index + 1),
+      ),
     );
-    return await untilServing({ name, processes, ports, certificates });
+    return await untilServing({ name, processes, ports, hosts, certificates });
   },
 });

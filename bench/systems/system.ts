@@ -6,11 +6,23 @@ export interface Cluster {
   readonly processes: readonly ChildProcess[];
   /** The client port of each member. */
   readonly ports: readonly number[];
+  /** The address of each member. Default: 127.0.0.1. */
+  readonly hosts?: readonly string[];
   /** The directory that `synod certs` has filled, if the cluster uses TLS. */
   readonly certificates: string | undefined;
 }
 
+/** Where the members run. They are numbered from 1. */
+export interface Network {
+  address(member: number): string;
+  /** The words that run a program there. */
+  on(member: number): readonly string[];
+}
+
+export const loopback: Network = { address: () => '127.0.0.1', on: () => [] };
+
 export interface ClusterSettings {
+  readonly network?: Network;
   /** With these, clients and peers use mutual TLS. */
   readonly certificates?: string | undefined;
   /** Delays the traffic between members. */
@@ -21,6 +33,8 @@ export interface ClusterSettings {
 export interface System {
   readonly name: string;
   readonly version: string;
+  /** The built checkout of Synod; undefined for etcd. */
+  readonly checkout: string | undefined;
   /** Starts three members with new data directories below `directory`, and resolves when each serves. */
   start(directory: string, settings?: ClusterSettings): Promise<Cluster>;
   /** The program and the arguments with which this system runs a command line of etcd. */

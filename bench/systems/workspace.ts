@@ -32,9 +32,17 @@ export class Workspace {
     return child;
   }
 
-  /** Starts a server. Its log is read, so that a full pipe cannot block it, and is printed if the server fails. */
-  serve(command: string, commandArguments: readonly string[]): ChildProcess {
-    const child = this.spawn(command, commandArguments);
+  /**
+   * Starts a server. Its log is read, so that a full pipe cannot block it, and is printed if the server fails.
+   * @param launcher the words of a program that replaces itself by the server, such as `nsenter`
+   */
+  serve(
+    command: string,
+    commandArguments: readonly string[],
+    launcher: readonly string[] = [],
+  ): ChildProcess {
+    const [program = command, ...words] = [...launcher, command, ...commandArguments];
+    const child = this.spawn(program, words);
     outputOf(child).catch((error: unknown) => {
       if (!child.killed) console.error(String(error));
     });

@@ -49,6 +49,7 @@ describe('the report of the benchmark', () => {
       samples: new Map(rows.map((row) => [row, row.stage === 'passes' ? samples : samples.slice(0, 1)])),
       pausesMs: new Map([[1000, times.map((time) => 100 * time)]]),
       bulkSeconds: new Map([['Defragment', 10 * cpuSeconds]]),
+      tables: new Map([['p99, ms', new Map([['Slow disk', String(p99Ms)]])]]),
     };
   };
   const report = reportOf(resultsOf('Synod', [1, 9, 2, 4], 3, 7), resultsOf('etcd', [2, 9, 2, 1], 1.2, 9));
@@ -90,6 +91,11 @@ describe('the report of the benchmark', () => {
   it('has the median and the range of the pauses, and the times of bulk work', () => {
     expect(cellsOf('1,000 ms')).to.deep.equal(['300 (100–900)', '200 (100–900)']);
     expect(cellsOf('Defragment')).to.deep.equal(['30.0', '12.0', '**2.50**']);
+  });
+
+  it('has the figures of both systems in the table of a part', () => {
+    expect(cellsOf('p99, ms')).to.deep.equal(['Synod', 'etcd']);
+    expect(cellsOf('Slow disk')).to.deep.equal(['7', '9']);
   });
 
   it('keeps the time of one system if the other has failed', () => {

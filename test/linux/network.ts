@@ -54,6 +54,14 @@ export class RoutedHosts {
       run('tc', ...`${line} ${limit}`.split(' '));
   }
 
+  /** Drops a share of the packets from and to a host at random. It needs iptables. */
+  losePackets(host: number, share: number): void {
+    for (const direction of ['-i', '-o']) {
+      const rule = `-A FORWARD ${direction} to${host} -m statistic --mode random --probability ${share} -j DROP`;
+      run('nsenter', '--net=/run/netns/router', 'iptables-legacy', ...rule.split(' '));
+    }
+  }
+
   /** What this process has sent through its link. */
   sentBytes(): number {
     return Number(readFileSync('/proc/self/net/dev', 'utf8').split('eth0:')[1]?.trim().split(/ +/)[8]);
