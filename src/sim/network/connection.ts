@@ -16,6 +16,7 @@ export interface DirectedLink {
 interface Links {
   readonly counts: { retransmitted: number };
   isBlocked(from: string, to: string): boolean;
+  losesPacket(link: DirectedLink): boolean;
   /** Whether messages pass in both directions. */
   isConnected(one: string, other: string): boolean;
 }
@@ -50,6 +51,8 @@ export class Connection {
   readonly callee: SimulatedProcess;
   readonly #options: ConnectionOptions;
   readonly #breakListeners = new Set<() => void>();
+  /** When the lost packet of a host will have been sent successfully. */
+  readonly #stalledUntilMs = new Map<string, number>();
   #waiting: WaitingMessage[] = [];
   #timeout: SimulatedEvent | undefined;
   #isBroken = false;
@@ -86,6 +89,21 @@ export class Connection {
     return true;
   }
 
+  /** Draws how long a message waits for a lost packet: its own, or an earlier one, whose retransmission it then shares. */
+  drawStallMs(link: DirectedLink): number {
+    const { network, time, caller } = this.#options;
+    const remainingMs = (this.#stalledUntilMs.get(link.from) ?? 0) - time.nowMs;
+    if (remainingMs > 0) return remainingMs;
+    const { silenceMs } = connectionLimits;
+    let stallMs = 0;
+    while (stallMs <= silenceMs && network.losesPacket(link)) stallMs = 2 * stallMs + firstRetransmissionMs;
+    if (stallMs === 0) return 0;
+    network.counts.retransmitted += 1;
+    this.#stalledUntilMs.set(link.from, time.nowMs + stallMs);
+    if (stallMs > silenceMs) caller.after(silenceMs, () => this.#break());
+    return stallMs;
+  }
+
   /** Returns whether no message waits any more. */
   #resend(): boolean {
     const { network } = this.#options;
@@ -99,6 +117,7 @@ export class Connection {
   }
 
   #break(): void {
+    if (this.#isBroken) return;
     this.#isBroken = true;
     this.#waiting = [];
     for (const listener of [...this.#breakListeners]) listener();

@@ -49,6 +49,10 @@ export class Network {
   readonly #blocks = new Map<string, Map<string, number>>();
   /** By sender and receiver. */
   readonly #bandwidths = new Map<string, Map<string, Bandwidth>>();
+  /** The share of its packets that a host loses. */
+  readonly #packetLossRates = new Map<string, number>();
+  /** By host. */
+  readonly #distancesMs = new Map<string, number>();
   /** By message name. */
   readonly #messageFaults = new Map<string, MessageFault>();
   readonly #activeConditions: NetworkConditions[];
@@ -103,8 +107,41 @@ export class Network {
 
   /** Limits one direction of a link. The messages of all its connections wait in one queue. */
   limitBandwidth(from: string, to: string, bytesPerSecond: number): void {
+    this.#limit(from, to, new Bandwidth(bytesPerSecond));
+  }
+
+  /** Limits the interface of a host. Its links to these peers share one queue in each direction. */
+  limitInterface(host: string, peers: readonly string[], bytesPerSecond: number): void {
+    this.limitSending(host, peers, bytesPerSecond);
+    const inward = { busyUntilMs: 0 };
+    for (const peer of peers) this.#limit(peer, host, new Bandwidth(bytesPerSecond, inward));
+  }
+
+  /** As `limitInterface`, but only for what the host sends. */
+  limitSending(host: string, peers: readonly string[], bytesPerSecond: number): void {
+    const outward = { busyUntilMs: 0 };
+    for (const peer of peers) this.#limit(host, peer, new Bandwidth(bytesPerSecond, outward));
+  }
+
+  /** Adds this delay to each message from and to a host. */
+  setDistance(host: string, delayMs: number): void {
+    this.#distancesMs.set(host, delayMs);
+  }
+
+  /** Drops this share of the packets from and to a host. Their connections send them again. */
+  losePackets(host: string, rate: number): void {
+    this.#packetLossRates.set(host, rate);
+  }
+
+  /** Draws whether a packet on a link is lost. */
+  losesPacket({ from, to }: DirectedLink): boolean {
+    const rate = this.#packetLossRates.get(from) ?? this.#packetLossRates.get(to);
+    return rate !== undefined && this.#options.random.between(0, 1) < rate;
+  }
+
+  #limit(from: string, to: string, bandwidth: Bandwidth): void {
     const bandwidths = this.#bandwidths.get(from) ?? new Map<string, Bandwidth>();
-    bandwidths.set(to, new Bandwidth(bytesPerSecond));
+    bandwidths.set(to, bandwidth);
     this.#bandwidths.set(from, bandwidths);
   }
 
@@ -118,7 +155,8 @@ export class Network {
   }
 
   #transmissionMs({ from, to }: DirectedLink, message: unknown): number {
-    return this.#bandwidths.get(from)?.get(to)?.transmit(message, this.nowMs) ?? 0;
+    const distanceMs = (this.#distancesMs.get(from) ?? 0) + (this.#distancesMs.get(to) ?? 0);
+    return distanceMs + (this.#bandwidths.get(from)?.get(to)?.transmit(message, this.nowMs) ?? 0);
   }
 
   isBlocked(from: string, to: string): boolean {
@@ -142,7 +180,8 @@ export class Network {
     connection?: Connection,
   ): void {
     const fault = this.#messageFaults.get(link.name);
-    const delayMs = this.#delayMs() + (fault?.extraDelayMs ?? 0) + this.#transmissionMs(link, message);
+    const waitMs = this.#transmissionMs(link, message) + (connection?.drawStallMs(link) ?? 0);
+    const delayMs = this.#delayMs() + (fault?.extraDelayMs ?? 0) + waitMs;
     const isLost = this.#options.random.between(0, 1) < this.#conditions.lossRate || fault?.isLost === true;
     this.#record(link, () => (isLost ? 'lost' : delayMs.toFixed(3)), message);
     this.recording?.add({ kind: 'sent', id: arrive, link, message });

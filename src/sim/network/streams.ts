@@ -162,7 +162,7 @@ class SimulatedStream<Message> {
     else if ('message' in frame && (isLost || draw < lossRate)) network.counts.lost += 1;
     else {
       to.inFlight.push(frame);
-      this.#carry(from, to, delayMs, connection);
+      this.#carry(from, to, delayMs + connection.drawStallMs(from.link), connection);
     }
   }
 
