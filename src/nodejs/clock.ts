@@ -21,6 +21,10 @@ function startTimer(ms: number, callback: () => void, keepsProcessRunning = true
 /** Monotonic clock and event-loop timers of Node.js. */
 export const realClock: Clock = {
   now: () => performance.now(),
+  cpuMs: () => {
+    const { user, system } = process.cpuUsage();
+    return (user + system) / 1000;
+  },
   sleep: (ms, signal) =>
     new Promise((resolve) => {
       if (signal?.aborted) {

@@ -9,6 +9,8 @@ export interface Timer {
 export interface Clock {
   /** Milliseconds since an arbitrary origin. Never decreases. */
   now(): number;
+  /** The processor time that this process has used, if that is known. */
+  cpuMs?(): number;
   /** Resolves after `ms` milliseconds or when `signal` aborts. Never rejects. */
   sleep(ms: number, signal?: CancelSignal): Promise<void>;
   /** Calls `callback` once after `ms` milliseconds; with 0, after all callbacks that are ready now. */

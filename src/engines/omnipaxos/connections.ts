@@ -9,9 +9,11 @@ import type { Trace } from '../../runtime/events.js';
 import type { Message } from './messages.js';
 import type { Exchange, OmnipaxosLink } from './service.js';
 
-function bytesOf(message: Message): number {
+/** The length of the values in a message. */
+export function bytesOf(message: Message): number {
   const { kind } = message;
   if (kind === 'submit') return message.value.length;
+  if (kind === 'probe') return message.padding?.length ?? 0;
   let bytes = 0;
   if (kind === 'accept-decide' || kind === 'accept-sync' || kind === 'promise')
     for (const value of message.values) bytes += value.length;

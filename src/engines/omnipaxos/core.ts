@@ -8,7 +8,7 @@ import {
   type Epochs,
 } from '../../replicated-log/membership.js';
 import { AcceptedLog, type LogState, type LogView } from './accepted-log.js';
-import { Election } from './election.js';
+import { Election, type LocalStatus } from './election.js';
 import { Heartbeats } from './heartbeats.js';
 import { checkQuorumConnected } from './invariants.js';
 import type { Accepted, LocalAck, Message, OmnipaxosRecord } from './messages.js';
@@ -30,6 +30,8 @@ export interface OmnipaxosCoreOptions {
   readonly hasSpace: () => boolean;
   /** Default: it may. */
   readonly mayLead?: (() => boolean) | undefined;
+  /** Whether to leave a claim to the others at the end of a round. Default: no. */
+  readonly mustDefer?: LocalStatus['mustDefer'];
   /** Whether a follower may take entries. Default: it may. */
   readonly mayAccept?: (() => boolean) | undefined;
 }
@@ -94,6 +96,13 @@ export class OmnipaxosCore {
     'leader' | 'isQuorumConnected' | 'hasLiveLeader' | 'lateHeartbeats' | 'round'
   > {
     return this.#election;
+  }
+
+  /** The owner of the highest ballot that this replica follows. A promise shows it before the election does, at the end of a round. */
+  get latestLeader(): ReplicaId | undefined {
+    const { leader } = this.#election;
+    const { promised } = this.log;
+    return (compareBallots(promised, leader) > 0 ? promised : leader)?.replica;
   }
 
   /** See `Election.hasAnswered`. */
@@ -216,6 +225,7 @@ export class OmnipaxosCore {
       promised: this.log.promised,
       eligible: this.#isEligible(),
       isConnected: (peer) => this.#connected.has(peer),
+      mustDefer: this.#options.mustDefer,
     });
     if (claim !== undefined) {
       const connected = [this.#options.me, ...this.#election.respondingPeers];
@@ -316,6 +326,9 @@ export class OmnipaxosCore {
         break;
       case 'heartbeat':
         this.#election.onHeartbeat(from, message);
+        break;
+      case 'probe':
+      case 'probe-reply':
         break;
       case 'submit':
       case 'submitted':

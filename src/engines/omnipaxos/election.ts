@@ -17,6 +17,8 @@ export interface LocalStatus {
   /** Whether this replica could lead: it is a voter and may vote, its disk has space, and its log is intact. */
   readonly eligible: boolean;
   readonly isConnected: (peer: ReplicaId) => boolean;
+  /** Whether to leave a claim to the others in this round. Default: no. */
+  readonly mustDefer?: ((responding: ReadonlySet<ReplicaId>) => boolean) | undefined;
 }
 
 const higher = (left: Ballot | undefined, right: Ballot | undefined): Ballot | undefined =>
@@ -214,7 +216,8 @@ export class Election {
     this.#respondingPeers = responding;
     this.#isQuorumConnected = this.#areMajority(this.#respondingPeers);
     this.#isEligible = status.eligible;
-    const claim = this.#evaluateRound(status) && this.hasMajorityResponded ? this.claim(status) : undefined;
+    const mayClaim = this.#evaluateRound(status) && this.hasMajorityResponded;
+    const claim = mayClaim && status.mustDefer?.(responding) !== true ? this.claim(status) : undefined;
     this.#heartbeats.clear();
     this.#prepares.clear();
     this.#leaderMessages.clear();

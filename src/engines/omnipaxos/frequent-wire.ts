@@ -26,7 +26,13 @@ const kindTags = tagsOf(named('Message'), {
 const ballotTags = tagsOf('synod.log.v1.Ballot', { round: 1, replicaId: 2 });
 const probeTags = tagsOf(named('HeartbeatRequest'), { round: 1, sent: 2 });
 const sentTags = tagsOf(named('NumberedMessage'), { sync: 1, counter: 2 });
-const heartbeatTags = tagsOf(named('Heartbeat'), { round: 1, ballot: 2, candidate: 3, led: 4 });
+const heartbeatTags = tagsOf(named('Heartbeat'), {
+  round: 1,
+  ballot: 2,
+  candidate: 3,
+  led: 4,
+  answersProbes: 5,
+});
 const entriesTags = tagsOf(named('AcceptDecide'), {
   ballot: 1,
   sync: 2,
@@ -92,7 +98,8 @@ function writeFields(writer: Writer, message: Frequent): Writer {
     case 'heartbeat':
       writeBallot(writer.number(heartbeatTags.round, message.round), heartbeatTags.ballot, message.ballot);
       writer.number(heartbeatTags.candidate, Number(message.candidate));
-      return writer.number(heartbeatTags.led, Number(message.led));
+      writer.number(heartbeatTags.led, Number(message.led));
+      return writer.number(heartbeatTags.answersProbes, message.answersProbes ? 1 : 0);
     case 'heartbeat-request':
       writer.number(probeTags.round, message.round);
       if (message.sent === undefined) return writer;
@@ -197,6 +204,7 @@ function readMessage(reader: Reader, header: Header): Frequent {
         ballot: readOptionalBallot(reader, heartbeatTags.ballot),
         candidate: reader.number(heartbeatTags.candidate) !== 0,
         led: reader.number(heartbeatTags.led) !== 0,
+        ...(reader.number(heartbeatTags.answersProbes) !== 0 && { answersProbes: true }),
       };
     case kindTags['heartbeat-request']:
       return {

@@ -26,7 +26,7 @@ export class Heartbeats {
   ) {}
 
   respond(from: ReplicaId, request: HeartbeatRequest): void {
-    this.step.send(from, this.election.replyTo(request));
+    this.step.send(from, { ...this.election.replyTo(request), answersProbes: true });
     const sent = this.#lastSentTo(from);
     if (sent && sent.sync === request.sent?.sync && sent.counter === request.sent.counter)
       this.#reported.add(from);

@@ -11,7 +11,7 @@ import { limits } from '../../replicated-log/limits.js';
 import { sameBytes } from '../../runtime/bytes.js';
 import { errorMessage } from '../../runtime/errors.js';
 import type { OmnipaxosCore } from './core.js';
-import type { AcceptDecide, Accepted, AcceptSync, Message, Promised } from './messages.js';
+import type { AcceptDecide, Accepted, AcceptSync, DelayReport, Message, Promised } from './messages.js';
 
 export interface MessageChecksOptions {
   readonly me: ReplicaId;
@@ -54,7 +54,10 @@ export function messageProblem(
     case 'confirmed':
     case 'page-received':
       return ballotProblem(options, message.ballot, from, me);
+    case 'probe-reply':
+      return reportProblem(from, message.report);
     case 'heartbeat-request':
+    case 'probe':
     case 'read-index':
       return undefined;
     case 'read-index-request':
@@ -178,4 +181,10 @@ function syncProblem({ log, phase }: MessageChecksOptions['core'], message: Acce
       return `slot ${slot} is already decided with a different value`;
   }
   return last ? decidedProblem(decidedEnd, endOf(message)) : undefined;
+}
+
+/** A member that named itself would count twice towards a majority. */
+function reportProblem(from: ReplicaId, { slow, prompt }: DelayReport): string | undefined {
+  const ids = [from, ...slow, ...prompt];
+  return new Set(ids).size === ids.length ? undefined : 'it names its sender, or a replica twice';
 }

@@ -25,6 +25,35 @@ export interface Heartbeat {
   readonly candidate: boolean;
   /** Whether the leader that the sender follows responded in its last round. */
   readonly led: boolean;
+  /** Earlier releases do not know probes. */
+  readonly answersProbes?: true;
+}
+
+/** Measures the round trip to a voter. */
+export interface Probe {
+  readonly kind: 'probe';
+  readonly number: number;
+  /** Tests how much the link can carry. The receiver ignores it. */
+  readonly padding?: Uint8Array;
+}
+
+/** What delays a member: its own work, a lack of CPU time, or something outside its process. */
+export type SlowCause = 'load' | 'cpu' | 'network';
+
+/** What the probes of a voter have shown in the last seconds. */
+export interface DelayReport {
+  readonly slow: readonly ReplicaId[];
+  readonly prompt: readonly ReplicaId[];
+  /** The likely cause, in case others find this voter slow. */
+  readonly cause: SlowCause;
+}
+
+export interface ProbeReply {
+  readonly kind: 'probe-reply';
+  readonly number: number;
+  /** Whether the sender leads, or follows a live leader over a steady link. */
+  readonly hearsLeader: boolean;
+  readonly report: DelayReport;
 }
 
 /** Requests a promise. Sent again with a higher `sync` whenever a follower must be synchronized again. */
@@ -198,7 +227,13 @@ export interface ReadIndex {
 export type ClientMessage = Submit | Submitted | ReadIndexRequest | ReadIndex;
 
 /** All messages between replicas of this engine. */
-export type Message = HeartbeatRequest | Heartbeat | SequencePaxosMessage | ClientMessage;
+export type Message =
+  | HeartbeatRequest
+  | Heartbeat
+  | Probe
+  | ProbeReply
+  | SequencePaxosMessage
+  | ClientMessage;
 
 export interface AddressedMessage {
   readonly kind: 'send';

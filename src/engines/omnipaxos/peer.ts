@@ -17,9 +17,11 @@ import { Fanout } from './fanout.js';
 import { messageProblem, type MessageChecksOptions } from './message-checks.js';
 import type { ClientMessage, Message, OmnipaxosRecord, Outgoing } from './messages.js';
 import { PendingVotes } from './pending-votes.js';
+import { Probes } from './probes.js';
 import type { RecoveredOmnipaxos } from './recovery.js';
 import { RoundLength } from './round-length.js';
 import type { Exchange, OmnipaxosLink } from './service.js';
+import { SlowMemberRules } from './slow-member.js';
 import { Step, type CoreEvent } from './step.js';
 import { Ticker } from './ticker.js';
 import { traceOutgoing, traceReceived, writePointsOf } from './trace-points.js';
@@ -99,6 +101,8 @@ export class OmnipaxosPeer {
   readonly #ticker: Ticker;
   readonly #roundLength: RoundLength;
   readonly #busyLinks: BusyLinks;
+  readonly #probes: Probes;
+  readonly #slowMemberRules: SlowMemberRules;
   readonly #pendingVotes: PendingVotes;
   readonly #trace: Trace | undefined;
   readonly #onFatalError: (error: unknown) => void;
@@ -134,6 +138,7 @@ export class OmnipaxosPeer {
       step: this.#step,
       mayVote: () => voteGuard.canVote && !this.#closed,
       mayLead: options.mayLead,
+      mustDefer: (responding) => this.#slowMemberRules.mustDefer(responding),
       mayAccept: options.mayAccept,
       hasSpace: () => journal.hasSpace && options.isSaturated?.() !== true,
     });
@@ -154,6 +159,15 @@ export class OmnipaxosPeer {
     this.#durablyDecidedEnd = this.decidedEnd;
     this.#roundLength = new RoundLength({ ...options, patience: registry.patience });
     this.#busyLinks = new BusyLinks((peer) => this.#connections.progressOf(peer), options.electionTimeoutMs);
+    this.#probes = new Probes({
+      me: registry.me,
+      core: this.#core,
+      clock,
+      random: options.random,
+      electionTimeoutMs: options.electionTimeoutMs,
+      send: (to, message) => this.#connections.send(to, message),
+    });
+    this.#slowMemberRules = new SlowMemberRules(registry.me, this.#core, this.#probes);
     this.#pendingVotes = new PendingVotes(clock);
     this.#connections = new PeerConnections({
       registry,
@@ -306,6 +320,11 @@ export class OmnipaxosPeer {
     };
   }
 
+  /** Whether a peer is connected, and none of the latest probes to it was late. */
+  isSteady(peer: ReplicaId): boolean {
+    return this.#probes.isSteady(peer);
+  }
+
   /** How many election timeouts a silent peer is waited for at present. */
   get patienceTimeouts(): number {
     return this.#roundLength.limitTimeouts;
@@ -385,6 +404,7 @@ export class OmnipaxosPeer {
     this.#recordDecided();
     this.#ticker.close();
     this.#fanout.close();
+    this.#probes.close();
     this.#connections.close();
     this.#reportLeadership();
   }
@@ -399,6 +419,7 @@ export class OmnipaxosPeer {
     for (const excused of this.#core.excusedPeers) this.#roundLength.onConnected(excused);
     this.#roundLength.onDisconnected(peer);
     this.#busyLinks.onDisconnected(peer);
+    this.#probes.onDisconnected(peer);
     this.#run(() => this.#core.disconnected(peer));
   }
 
@@ -408,6 +429,7 @@ export class OmnipaxosPeer {
     if (problem !== undefined) throw this.registry.refuse('garbled', `${message.kind}: ${problem}`, peer);
     if (message.kind === 'heartbeat') this.#roundLength.onHeartbeat(peer, message.round);
     this.#busyLinks.onMessage(peer);
+    this.#probes.onMessage(peer, message);
     if (this.#trace !== undefined) traceReceived(this.#trace, message);
     this.#run(() => this.#core.receive(peer, message));
     if (message.kind !== 'heartbeat-request') return;
@@ -418,7 +440,9 @@ export class OmnipaxosPeer {
   /** Counts an election timeout. @param stallMs how late it is */
   #tick(stallMs: number): void {
     this.registry.patience.observeDelay(stallMs);
+    this.#probes.tick((peer) => this.#roundLength.isAwaiting(peer));
     this.#advanceRound(this.#core.isLeaderGone);
+    if (this.#slowMemberRules.tick()) this.takeOver();
     this.#recordDecided();
     this.#onTick.emit();
   }

@@ -242,10 +242,17 @@ export class ReadBarrier {
       // With full disks, the decision may never come. A further confirmation can then lower the index.
       if (endOf(round.reports) > peer.decidedEnd) return;
       const end = Math.max(round.end, endOf(round.reports));
-      this.#confirmers ??= round.confirmed.filter((id) => id !== peer.registry.me);
+      this.#confirmers ??= this.#steadyConfirmersOf(round);
       this.#finishOldest(round, end);
       for (const [follower, asked] of round.requests) this.#respond(follower, asked, end);
     }
+  }
+
+  /** A peer that stalls now and then is often the first to confirm, but its next stall would delay all reads until the next timeout. */
+  #steadyConfirmersOf({ confirmed }: Round): readonly ReplicaId[] | undefined {
+    const { peer } = this.#options;
+    const confirmers = confirmed.filter((id) => id !== peer.registry.me);
+    return confirmers.every((id) => peer.isSteady(id)) ? confirmers : undefined;
   }
 
   #respond(follower: ReplicaId, number: number, end: Slot): void {

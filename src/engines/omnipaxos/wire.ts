@@ -8,11 +8,13 @@ import type {
   HeartbeatRequest as HeartbeatRequestMessage,
   Message as WireMessage,
   Prepare as PrepareMessage,
+  ProbeReply as ProbeReplyMessage,
   Promise as PromiseMessage,
 } from '../../../gen/synod/omnipaxos/v1/omnipaxos.js';
 import type { Ballot } from '../../replicated-log/ballot.js';
 import { checkBatchSize } from '../../replicated-log/batch-check.js';
 import type { Header } from '../../replicated-log/header.js';
+import { replicaId } from '../../replicated-log/ids.js';
 import {
   ballotFromWire,
   ballotToWire,
@@ -24,7 +26,16 @@ import {
 } from '../../replicated-log/wire.js';
 import type { Codec } from '../../rpc/peer-method.js';
 import { errorMessage } from '../../runtime/errors.js';
-import type { Confirm, Confirmed, HeartbeatRequest, Message, Prepare, Promised, Submit } from './messages.js';
+import type {
+  Confirm,
+  Confirmed,
+  HeartbeatRequest,
+  Message,
+  Prepare,
+  ProbeReply,
+  Promised,
+  Submit,
+} from './messages.js';
 
 type WireKind = NonNullable<WireMessage['kind']>;
 
@@ -40,12 +51,31 @@ const entriesToWire = ({ ballot, values }: { ballot: Ballot; values: readonly Ui
   values: values.map(bytesToWire),
 });
 
+const probeReplyToWire = ({ number, hearsLeader, report }: ProbeReply): ProbeReplyMessage => ({
+  number,
+  hearsLeader,
+  slowIds: [...report.slow],
+  promptIds: [...report.prompt],
+  isStalling: report.cause !== 'network',
+  isBusy: report.cause === 'load',
+});
+
 function kindToWire(message: Message): WireKind {
   switch (message.kind) {
     case 'heartbeat-request':
       return { $case: 'heartbeatRequest', value: { round: message.round, sent: message.sent } };
     case 'heartbeat':
-      return { $case: 'heartbeat', value: { ...message, ballot: optionalBallotToWire(message.ballot) } };
+      return {
+        $case: 'heartbeat',
+        value: { answersProbes: false, ...message, ballot: optionalBallotToWire(message.ballot) },
+      };
+    case 'probe':
+      return {
+        $case: 'probe',
+        value: { number: message.number, padding: bytesToWire(message.padding ?? new Uint8Array()) },
+      };
+    case 'probe-reply':
+      return { $case: 'probeReply', value: probeReplyToWire(message) };
     case 'prepare':
       return { $case: 'prepare', value: { ...message, ...ballotsToWire(message) } };
     case 'promise':
@@ -150,6 +180,20 @@ const confirmedFromWire = ({ ballot, number, durableEnd }: ConfirmedMessage): Co
   ...(durableEnd !== undefined && { durableEnd: plausible('durable end', durableEnd) }),
 });
 
+function probeReplyFromWire(message: ProbeReplyMessage): ProbeReply {
+  const stallCause = message.isBusy ? 'load' : 'cpu';
+  return {
+    kind: 'probe-reply',
+    number: plausible('number', message.number),
+    hearsLeader: message.hearsLeader,
+    report: {
+      slow: message.slowIds.map(replicaId),
+      prompt: message.promptIds.map(replicaId),
+      cause: message.isStalling ? stallCause : 'network',
+    },
+  };
+}
+
 /** @throws Error unless the value is a batch of the sender */
 export function submitFromWire(value: Uint8Array, { from, incarnation }: Header): Submit {
   const batch = decodeBatch(value);
@@ -167,10 +211,21 @@ function kindFromWire({ $case, value }: WireKind, header: Header): Message {
     case 'heartbeatRequest':
       return heartbeatRequestFromWire(value);
     case 'heartbeat': {
-      const { candidate, led } = value;
+      const { candidate, led, answersProbes } = value;
       const ballot = optionalBallotFromWire(value.ballot);
-      return { kind: 'heartbeat', round: plausible('round', value.round), ballot, candidate, led };
+      return {
+        kind: 'heartbeat',
+        round: plausible('round', value.round),
+        ballot,
+        candidate,
+        led,
+        ...(answersProbes && { answersProbes }),
+      };
     }
+    case 'probe':
+      return { kind: 'probe', number: plausible('number', value.number) };
+    case 'probeReply':
+      return probeReplyFromWire(value);
     case 'prepare':
       return { kind: 'prepare', ...stateFromWire(value) };
     case 'promise':

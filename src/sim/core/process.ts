@@ -34,12 +34,14 @@ export class SimulatedProcess {
   #state: 'running' | 'paused' | 'ended' = 'running';
   /** Sum of all clock jumps. */
   #offsetMs = 0;
+  #cpuMs = 0;
 
   constructor(options: ProcessOptions) {
     this.name = options.name;
     this.#options = options;
     this.clock = {
       now: () => this.#now(),
+      cpuMs: () => this.#cpuMs,
       timer: (ms, callback) => this.#timer(ms, callback),
       sleep: (ms, signal) => this.#sleep(ms, signal),
     };
@@ -66,6 +68,16 @@ export class SimulatedProcess {
     if (this.#state !== 'running') return;
     this.#state = 'paused';
     this.onPauseChange('pause');
+  }
+
+  /** Blocks this process with computation, which counts as its processor time. */
+  work(ms: number): void {
+    const { time } = this.#options;
+    this.pause();
+    time.schedule(time.nowMs + ms, () => {
+      this.#cpuMs += ms;
+      this.resume();
+    });
   }
 
   /** Runs the deferred events in their original order. */

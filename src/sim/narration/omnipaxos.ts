@@ -61,6 +61,10 @@ export class OmnipaxosNarrator {
           rules.heartbeat,
           `it ${message.candidate ? 'can' : 'cannot'} become the leader`,
         );
+      case 'probe':
+        return note('heartbeats', 'Probe', rules.heartbeat, 'it measures the round trip');
+      case 'probe-reply':
+        return note('heartbeats', 'ProbeReply', rules.heartbeat, 'it reports which members are slow');
       case 'prepare':
         return note('leaders', `Prepare ${ballot}`, rules.prepare, 'it asks for a promise');
       case 'promise':

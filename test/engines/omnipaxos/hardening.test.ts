@@ -291,7 +291,14 @@ describe('a deposed OmniPaxos leader', () => {
     leader.discard();
     leader.receive(2, { kind: 'heartbeat-request', round: 7, sent: undefined });
     expect(leader.sent(2, 'heartbeat')).to.deep.equal([
-      { kind: 'heartbeat', round: 7, ballot: ballotOf(1, 1), candidate: false, led: false },
+      {
+        kind: 'heartbeat',
+        round: 7,
+        ballot: ballotOf(1, 1),
+        candidate: false,
+        led: false,
+        answersProbes: true,
+      },
     ]);
     leader.round({ 3: {} });
     expect(leader.replica.leadership.kind, 'its own ballot is the highest promise').to.equal('leading');

@@ -26,6 +26,7 @@ const ballot: fc.Arbitrary<Ballot> = fc.record({
   round: fc.integer({ min: 1, max: limits.highestNumber }),
   replica: fc.integer({ min: 1, max: 2 ** 40 }).map(replicaId),
 });
+const ids = fc.array(fc.integer({ min: 1, max: 2 ** 40 }).map(replicaId), { maxLength: 4 });
 const anyBallot = fc.option(ballot, { nil: undefined });
 /** Numbers of batches and of read requests count from a high value after a restart. */
 const batchNumber = fc.maxSafeNat();
@@ -55,11 +56,21 @@ const messages: Readonly<Record<Kind, fc.Arbitrary<Message>>> = {
     round: count,
     sent: fc.option(fc.record({ sync: count, counter: count }), { nil: undefined }),
   }),
-  heartbeat: of('heartbeat', {
-    round: count,
-    ballot: anyBallot,
-    candidate: fc.boolean(),
-    led: fc.boolean(),
+  heartbeat: sometimesWith(
+    'answersProbes',
+    fc.constant(true),
+    of('heartbeat', {
+      round: count,
+      ballot: anyBallot,
+      candidate: fc.boolean(),
+      led: fc.boolean(),
+    }),
+  ),
+  probe: of('probe', { number: count }),
+  'probe-reply': of('probe-reply', {
+    number: count,
+    hearsLeader: fc.boolean(),
+    report: fc.record({ slow: ids, prompt: ids, cause: fc.constantFrom('load', 'cpu', 'network') }),
   }),
   prepare: of('prepare', state),
   promise: of('promise', { ...state, ...page, floor: count, isIntact: fc.boolean() }),
@@ -159,7 +170,7 @@ describe('the OmniPaxos wire format', () => {
         refused.add(`${sample.kind!.$case}.${name}`);
       }
     }
-    expect(refused).to.have.property('size', 28);
+    expect(refused).to.have.property('size', 30);
   });
 
   it('rejects invalid, implausible and missing ballots', () => {
@@ -257,6 +268,8 @@ describe('FrequentCodec', () => {
     'not-accepted',
     'prepare-request',
     'compacted',
+    'probe',
+    'probe-reply',
   ];
   const frequent = Object.entries(messages).flatMap(([kind, each]) => (rare.includes(kind) ? [] : [each]));
   const slot = fc.option(count, { nil: undefined });

@@ -53,6 +53,15 @@ export const packetLoss: Ailment = {
   begin: (cluster, id) => cluster.simulation.network.losePackets(cluster.machine(id).host, 0.2),
 };
 
+/** The rounds then wait up to 2 s for a heartbeat, so that they depose nobody. */
+export const packetLossAfterDelays: Ailment = {
+  name: 'loses a fifth of its packets after all have measured delays',
+  begin: (cluster, id) => {
+    for (const each of cluster.ids) cluster.replica(each).registry.patience.observeDelay(400);
+    packetLoss.begin(cluster, id);
+  },
+};
+
 export const narrowLink: Ailment = {
   name: 'has 2 Mbit/s for 400 kB/s of puts',
   begin: (cluster, id) => {

@@ -59,6 +59,8 @@ export interface Message {
     | { $case: "submitted"; value: Submitted }
     | { $case: "readIndexRequest"; value: ReadIndexRequest }
     | { $case: "readIndex"; value: ReadIndex }
+    | { $case: "probe"; value: Probe }
+    | { $case: "probeReply"; value: ProbeReply }
     | undefined;
 }
 
@@ -101,6 +103,31 @@ export interface Heartbeat {
    * round.
    */
   led: boolean;
+  /** Whether the sender responds to a Probe. Releases up to 0.6.0 do not. */
+  answersProbes: boolean;
+}
+
+/** Probe measures the round trip between two voters. */
+export interface Probe {
+  number: number;
+  /** Tests how much the link can carry. The receiver ignores it. */
+  padding: Buffer;
+}
+
+/** ProbeReply responds to a Probe, and reports what the sender has measured. */
+export interface ProbeReply {
+  /** Number of the Probe. */
+  number: number;
+  /** Whether the sender leads, or follows a live leader without recent delays. */
+  hearsLeader: boolean;
+  /** Voters whose responses to the sender have been late for some seconds. */
+  slowIds: number[];
+  /** Voters whose responses have been on time for some seconds. */
+  promptIds: number[];
+  /** Whether the timers of the sender's process are late. */
+  isStalling: boolean;
+  /** Whether the sender's own work explains that. */
+  isBusy: boolean;
 }
 
 /**
@@ -511,6 +538,12 @@ export const Message: MessageFns<Message> = {
       case "readIndex":
         ReadIndex.encode(message.kind.value, writer.uint32(138).fork()).join();
         break;
+      case "probe":
+        Probe.encode(message.kind.value, writer.uint32(146).fork()).join();
+        break;
+      case "probeReply":
+        ProbeReply.encode(message.kind.value, writer.uint32(154).fork()).join();
+        break;
     }
     return writer;
   },
@@ -664,6 +697,22 @@ export const Message: MessageFns<Message> = {
             message.kind = { $case: "readIndex", value: ReadIndex.decode(reader, reader.uint32()) };
             continue;
           }
+          case 18: {
+            if (tag !== 146) {
+              break;
+            }
+
+            message.kind = { $case: "probe", value: Probe.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 19: {
+            if (tag !== 154) {
+              break;
+            }
+
+            message.kind = { $case: "probeReply", value: ProbeReply.decode(reader, reader.uint32()) };
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -792,7 +841,7 @@ export const NumberedMessage: MessageFns<NumberedMessage> = {
 };
 
 function createBaseHeartbeat(): Heartbeat {
-  return { round: 0, ballot: undefined, candidate: false, led: false };
+  return { round: 0, ballot: undefined, candidate: false, led: false, answersProbes: false };
 }
 
 export const Heartbeat: MessageFns<Heartbeat> = {
@@ -808,6 +857,9 @@ export const Heartbeat: MessageFns<Heartbeat> = {
     }
     if (message.led !== false) {
       writer.uint32(32).bool(message.led);
+    }
+    if (message.answersProbes !== false) {
+      writer.uint32(40).bool(message.answersProbes);
     }
     return writer;
   },
@@ -855,6 +907,200 @@ export const Heartbeat: MessageFns<Heartbeat> = {
             }
 
             message.led = reader.bool();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.answersProbes = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseProbe(): Probe {
+  return { number: 0, padding: Buffer.alloc(0) };
+}
+
+export const Probe: MessageFns<Probe> = {
+  encode(message: Probe, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.number !== 0) {
+      writer.uint32(8).uint64(message.number);
+    }
+    if (message.padding.length !== 0) {
+      writer.uint32(18).bytes(message.padding);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Probe {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseProbe();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.number = longToNumber(reader.uint64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.padding = Buffer.from(reader.bytes());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseProbeReply(): ProbeReply {
+  return { number: 0, hearsLeader: false, slowIds: [], promptIds: [], isStalling: false, isBusy: false };
+}
+
+export const ProbeReply: MessageFns<ProbeReply> = {
+  encode(message: ProbeReply, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.number !== 0) {
+      writer.uint32(8).uint64(message.number);
+    }
+    if (message.hearsLeader !== false) {
+      writer.uint32(16).bool(message.hearsLeader);
+    }
+    if (message.slowIds.length !== 0) {
+      writer.uint32(26).fork();
+      for (const v of message.slowIds) {
+        writer.uint64(v);
+      }
+      writer.join();
+    }
+    if (message.promptIds.length !== 0) {
+      writer.uint32(34).fork();
+      for (const v of message.promptIds) {
+        writer.uint64(v);
+      }
+      writer.join();
+    }
+    if (message.isStalling !== false) {
+      writer.uint32(40).bool(message.isStalling);
+    }
+    if (message.isBusy !== false) {
+      writer.uint32(48).bool(message.isBusy);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ProbeReply {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseProbeReply();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.number = longToNumber(reader.uint64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.hearsLeader = reader.bool();
+            continue;
+          }
+          case 3: {
+            if (tag === 24) {
+              message.slowIds.push(longToNumber(reader.uint64()));
+
+              continue;
+            }
+
+            if (tag === 26) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.slowIds.push(longToNumber(reader.uint64()));
+              }
+
+              continue;
+            }
+
+            break;
+          }
+          case 4: {
+            if (tag === 32) {
+              message.promptIds.push(longToNumber(reader.uint64()));
+
+              continue;
+            }
+
+            if (tag === 34) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.promptIds.push(longToNumber(reader.uint64()));
+              }
+
+              continue;
+            }
+
+            break;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.isStalling = reader.bool();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.isBusy = reader.bool();
             continue;
           }
         }

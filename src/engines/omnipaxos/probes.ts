@@ -1,0 +1,277 @@
+/**
+ * Heartbeats show whether a peer is alive, but not how well it responds: followers do not ask each other, a round that waits for one
+ * peer asks nobody, and a CPU quota with the period of a round delays either all heartbeats or none. Voters therefore send each other
+ * probes at random moments, which wait on the stream like any other message. A response also carries what its sender has measured.
+ *
+ * An idle cluster without delays sends one probe for each new connection. A peer gets them only if its heartbeats say that it responds to them.
+ */
+import type { ReplicaId } from '../../replicated-log/ids.js';
+import type { Clock, Timer } from '../../runtime/clock.js';
+import type { Random } from '../../runtime/random.js';
+import { DelayHistory, periodTimeouts, ProbedLink, steadyProbes } from './delays.js';
+import { bytesOf } from './connections.js';
+import type { OmnipaxosCore } from './core.js';
+import type { DelayReport, Heartbeat, Message, Probe, ProbeReply, SlowCause } from './messages.js';
+
+/** These delays count, as shares of the election timeout. A response waits for several turns of the event loop, and a timer for one. */
+const lateShare = { response: 0.25, timer: 0.05 } as const;
+/** While there are requests and no delays, probes leave once in this many election timeouts. */
+const calmTimeouts = 3;
+/** A process that runs for this share of the time is delayed by its own work. */
+const busyShare = 0.3;
+const reportLifeTimeouts = 2 * periodTimeouts;
+/** Padding is as long as what the leader sends in two election timeouts, so a link that is no faster takes too long for it. */
+const paddingTimeouts = 2;
+/** A leader that delivers more has a wide link. */
+const paddingLimitBytes = 2 * 1024 * 1024;
+
+export interface ProbesOptions {
+  readonly me: ReplicaId;
+  readonly core: Pick<OmnipaxosCore, 'epoch' | 'election' | 'latestLeader' | 'isConnected'>;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly electionTimeoutMs: number;
+  readonly send: (to: ReplicaId, message: Probe | ProbeReply) => void;
+}
+
+interface Peer {
+  readonly link: ProbedLink;
+  answersProbes: boolean;
+  /** Whether its latest heartbeat or response said that it hears the leader. */
+  hearsLeader: boolean;
+  report: DelayReport | undefined;
+  reportedAtTick: number;
+  /** How many more probes follow the response to the last one at once. */
+  seriesLeft: number;
+  /** The values that it has sent in this period, and the moving average of the periods before. */
+  bytesInPeriod: number;
+  bytesPerPeriod: number;
+}
+
+export class Probes {
+  readonly #options: ProbesOptions;
+  readonly #peers = new Map<ReplicaId, Peer>();
+  readonly #ownTimers = new DelayHistory();
+  /** The delays of its timers that are as long as those of a late response. */
+  readonly #ownStalls = new DelayHistory();
+  readonly #ownWork = new DelayHistory();
+  #periodStart: { readonly atMs: number; readonly cpuMs: number };
+  #ownReport: DelayReport = { slow: [], prompt: [], cause: 'network' };
+  #timer: Timer | undefined;
+  #ticks = 0;
+  #probedAtTick = -Infinity;
+  #hasTraffic = false;
+  #wasLeaderMissing = false;
+
+  constructor(options: ProbesOptions) {
+    this.#options = options;
+    this.#periodStart = this.#usage();
+  }
+
+  /** What a voter has measured; undefined if it has not said so lately. */
+  reportOf(id: ReplicaId): DelayReport | undefined {
+    if (id === this.#options.me) return this.#ownReport;
+    const peer = this.#peers.get(id);
+    const isFresh = peer !== undefined && this.#ticks - peer.reportedAtTick <= reportLifeTimeouts;
+    return isFresh ? peer.report : undefined;
+  }
+
+  /** The reports of a slow member are rarely fresh, so its last one counts. */
+  causeAt(id: ReplicaId): SlowCause {
+    const report = id === this.#options.me ? this.#ownReport : this.#peers.get(id)?.report;
+    return report?.cause ?? 'network';
+  }
+
+  /** Whether a peer is connected, and none of the latest probes to it was late. */
+  isSteady(id: ReplicaId): boolean {
+    const { core, clock } = this.#options;
+    return core.isConnected(id) && this.#peers.get(id)?.link.isSteady(clock.now()) !== false;
+  }
+
+  hearsLeader(id: ReplicaId): boolean {
+    return this.#peers.get(id)?.hearsLeader === true;
+  }
+
+  /** Tests whether the links to these peers are much wider than the link of the leader. `isWide` has the results. */
+  testWidth(ids: readonly ReplicaId[], leader: ReplicaId): void {
+    const { clock, send } = this.#options;
+    const bytes = Math.ceil((this.#peerOf(leader).bytesPerPeriod * paddingTimeouts) / periodTimeouts);
+    for (const { link } of this.#peers.values()) link.hasCarriedPadding = false;
+    if (bytes > paddingLimitBytes) return;
+    const padding = new Uint8Array(bytes);
+    for (const id of this.#probed())
+      if (ids.includes(id))
+        send(id, { kind: 'probe', number: this.#peerOf(id).link.onSent(clock.now(), true), padding });
+  }
+
+  isWide(id: ReplicaId): boolean {
+    return this.#peers.get(id)?.link.hasCarriedPadding === true;
+  }
+
+  onMessage(from: ReplicaId, message: Message): void {
+    switch (message.kind) {
+      case 'heartbeat-request':
+        break;
+      case 'heartbeat':
+        this.#onHeartbeat(from, message);
+        break;
+      case 'probe':
+        this.#respond(from, message);
+        break;
+      case 'probe-reply':
+        this.#onReply(from, message);
+        break;
+      default:
+        this.#hasTraffic = true;
+        this.#peerOf(from).bytesInPeriod += bytesOf(message);
+    }
+  }
+
+  onDisconnected(id: ReplicaId): void {
+    const { core, clock } = this.#options;
+    const peer = this.#peers.get(id);
+    if (peer === undefined) return;
+    peer.link.onDisconnected(clock.now());
+    // It may return as another release.
+    peer.answersProbes = false;
+    peer.hearsLeader = false;
+    if (id === core.latestLeader) this.#testLinks(true);
+  }
+
+  /** Counts an election timeout. @param isAwaited whether a peer owes a heartbeat */
+  tick(isAwaited: (peer: ReplicaId) => boolean): void {
+    const { me, core } = this.#options;
+    this.#ticks += 1;
+    if (this.#ticks % periodTimeouts === 0) this.#endPeriod();
+    const leader = core.latestLeader;
+    const isFollower = leader !== undefined && leader !== me;
+    this.#testLinks(isFollower && (isAwaited(leader) || !core.election.hasLiveLeader));
+    const hasDelays = this.#probed().some((id) => isAwaited(id) || !this.isSteady(id));
+    const isDue = this.#hasTraffic && this.#ticks - this.#probedAtTick >= calmTimeouts;
+    if (hasDelays || isDue) this.#probeSoon();
+  }
+
+  close(): void {
+    this.#timer?.cancel();
+  }
+
+  #peerOf(id: ReplicaId): Peer {
+    const peer = this.#peers.get(id) ?? {
+      link: new ProbedLink(lateShare.response * this.#options.electionTimeoutMs),
+      answersProbes: false,
+      hearsLeader: false,
+      report: undefined,
+      reportedAtTick: 0,
+      seriesLeft: 0,
+      bytesInPeriod: 0,
+      bytesPerPeriod: 0,
+    };
+    this.#peers.set(id, peer);
+    return peer;
+  }
+
+  /** The peers that get probes. */
+  #probed(): ReplicaId[] {
+    const { me, core } = this.#options;
+    const { voters } = core.epoch;
+    return voters.includes(me) ? voters.filter((id) => this.#peers.get(id)?.answersProbes) : [];
+  }
+
+  #probeSoon(): void {
+    const { clock, random, electionTimeoutMs } = this.#options;
+    if (this.#timer !== undefined) return;
+    this.#hasTraffic = false;
+    this.#probedAtTick = this.#ticks;
+    const waitMs = random.between(0, electionTimeoutMs);
+    const dueMs = clock.now() + waitMs;
+    this.#timer = clock.timer(waitMs, () => {
+      this.#timer = undefined;
+      const delayMs = clock.now() - dueMs;
+      this.#ownTimers.record(delayMs > lateShare.timer * electionTimeoutMs);
+      this.#ownStalls.record(delayMs > lateShare.response * electionTimeoutMs);
+      for (const id of this.#probed()) this.#probe(id);
+    });
+  }
+
+  #probe(id: ReplicaId): void {
+    const { clock, send } = this.#options;
+    send(id, { kind: 'probe', number: this.#peerOf(id).link.onSent(clock.now()) });
+  }
+
+  /** Before a follower may claim a ballot, a quick series of probes shows whether its own links lose packets. */
+  #testLinks(isLeaderMissing: boolean): void {
+    const isNew = !this.#wasLeaderMissing;
+    this.#wasLeaderMissing = isLeaderMissing;
+    if (!isLeaderMissing) return;
+    const leader = this.#options.core.latestLeader;
+    for (const id of this.#probed()) {
+      const peer = this.#peerOf(id);
+      if (id === leader || (!isNew && this.isSteady(id))) continue;
+      if (peer.seriesLeft === 0) this.#probe(id);
+      peer.seriesLeft = steadyProbes;
+    }
+  }
+
+  #onHeartbeat(from: ReplicaId, { answersProbes, led }: Heartbeat): void {
+    const peer = this.#peerOf(from);
+    peer.hearsLeader = led;
+    if (peer.answersProbes || answersProbes !== true) return;
+    peer.answersProbes = true;
+    // The usual round trip must be known before the first delay.
+    this.#probe(from);
+  }
+
+  #respond(to: ReplicaId, { number }: Probe): void {
+    const { me, core, send } = this.#options;
+    const leader = core.latestLeader;
+    const isReached = leader !== undefined && (leader === me || this.isSteady(leader));
+    const hearsLeader = isReached && core.election.hasLiveLeader;
+    send(to, { kind: 'probe-reply', number, hearsLeader, report: this.#ownReport });
+  }
+
+  #onReply(from: ReplicaId, { number, hearsLeader, report }: ProbeReply): void {
+    const peer = this.#peerOf(from);
+    peer.link.onResponse(number, this.#options.clock.now());
+    peer.hearsLeader = hearsLeader;
+    peer.report = report;
+    peer.reportedAtTick = this.#ticks;
+    if (peer.seriesLeft === 0) return;
+    peer.seriesLeft -= 1;
+    this.#probe(from);
+  }
+
+  #usage(): { readonly atMs: number; readonly cpuMs: number } {
+    const { clock } = this.#options;
+    return { atMs: clock.now(), cpuMs: clock.cpuMs?.() ?? 0 };
+  }
+
+  #endPeriod(): void {
+    const { core } = this.#options;
+    const start = this.#periodStart;
+    const end = this.#usage();
+    this.#periodStart = end;
+    this.#ownWork.record(end.cpuMs - start.cpuMs >= busyShare * (end.atMs - start.atMs));
+    this.#ownWork.endPeriod();
+    this.#ownTimers.endPeriod();
+    this.#ownStalls.endPeriod();
+    const slow: ReplicaId[] = [];
+    const prompt: ReplicaId[] = [];
+    for (const [id, peer] of this.#peers) {
+      const { link } = peer;
+      link.endPeriod(peer.bytesInPeriod > 0, end.atMs);
+      peer.bytesPerPeriod = (peer.bytesPerPeriod + peer.bytesInPeriod) / 2;
+      peer.bytesInPeriod = 0;
+      if (!core.epoch.voters.includes(id)) {
+        if (!core.isConnected(id)) this.#peers.delete(id);
+      } else if (link.history.isSlow) slow.push(id);
+      else if (link.history.isPrompt) prompt.push(id);
+    }
+    // Processes that stall at the same moments find each other prompt, because they send probes only while they run.
+    this.#ownReport = { slow, prompt: this.#ownStalls.isDisturbed ? [] : prompt, cause: this.#ownCause() };
+  }
+
+  #ownCause(): SlowCause {
+    if (!this.#ownTimers.isDisturbed) return 'network';
+    return this.#ownWork.isDisturbed ? 'load' : 'cpu';
+  }
+}

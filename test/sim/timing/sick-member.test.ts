@@ -1,0 +1,164 @@
+import { expect } from 'chai';
+import { seedsOfRun } from '../../support/exhaustive.js';
+import type { SimulatedCluster } from '../../support/simulated-cluster.js';
+import {
+  countElections,
+  cpuQuota,
+  healthyCluster,
+  narrowLink,
+  OpenLoopClients,
+  othersThan,
+  packetLoss,
+  repeat,
+  slowSyncs,
+  throttle,
+  type Ailment,
+} from './ailments.js';
+
+const recoveryMs = 10_000;
+
+/** Each ailment, and the elections that it causes at the leader. A majority does not need the disk of its leader. */
+const ailments: readonly (readonly [Ailment, number])[] = [
+  [slowSyncs, 0],
+  [cpuQuota, 1],
+  [packetLoss, 1],
+  [narrowLink, 1],
+];
+
+/** Counts the elections while two members have clients. */
+async function electionsDuring(cluster: SimulatedCluster, durationMs: number): Promise<number> {
+  const clients = new OpenLoopClients(cluster, othersThan(cluster, cluster.proposer).slice(0, 2));
+  const elections = countElections(cluster);
+  await cluster.pass(durationMs);
+  clients.stop();
+  return elections();
+}
+
+for (const seed of seedsOfRun(1, 10))
+  for (const voters of [3, 5]) {
+    describe(`One sick member of ${voters} (seed ${seed})`, () => {
+      for (const [ailment, leaderElections] of ailments)
+        for (const role of ['leader', 'follower'])
+          it(`costs the clients of the others nothing after 10 s: a ${role} that ${ailment.name}`, async () => {
+            const cluster = await healthyCluster(voters, seed);
+            const followers = othersThan(cluster, cluster.proposer);
+            const sick = role === 'leader' ? cluster.proposer : followers[seed % followers.length]!;
+            const clients = new OpenLoopClients(
+              cluster,
+              othersThan(cluster, sick),
+              ailment.putBytesPerSecond,
+            );
+            await cluster.pass(1000);
+            const elections = countElections(cluster);
+            ailment.begin(cluster, sick);
+            await cluster.pass(recoveryMs);
+            const { failed, p99Ms } = await clients.measure(5000);
+            expect(failed, 'failed calls').to.equal(0);
+            expect(p99Ms, 'p99').to.be.below(40);
+            expect(elections(), 'elections').to.equal(role === 'leader' ? leaderElections : 0);
+          });
+
+      it('does not depose the leader of an idle cluster: a follower that loses a fifth of its packets', async () => {
+        const cluster = await healthyCluster(voters, seed);
+        await cluster.pass(10_000);
+        const elections = countElections(cluster);
+        packetLoss.begin(cluster, othersThan(cluster, cluster.proposer)[seed % (voters - 1)]!);
+        await cluster.pass(60_000);
+        expect(elections()).to.equal(0);
+      });
+    });
+
+    describe(`${voters} voters keep their leader (seed ${seed})`, () => {
+      it('if all are stopped for 80 of each 100 ms', async () => {
+        const cluster = await healthyCluster(voters, seed);
+        const random = cluster.simulation.randomFor('quotas');
+        for (const id of cluster.ids)
+          cluster.clock.timer(random.between(0, 100), () => throttle(cluster, id));
+        expect(await electionsDuring(cluster, 20_000)).to.equal(0);
+      });
+
+      it('if it has always been 80 ms away', async () => {
+        const cluster = await healthyCluster(voters, seed, ({ simulation, machines }) =>
+          simulation.network.setDistance(machines[0]!.host, 40),
+        );
+        cluster.replica(1).engine.takeOver?.();
+        await cluster.pass(1000);
+        expect(cluster.proposer).to.equal(1);
+        expect(await electionsDuring(cluster, 15_000)).to.equal(0);
+      });
+
+      it('if it computes for 80 of each 100 ms', async () => {
+        const cluster = await healthyCluster(voters, seed);
+        const process = cluster.machine(cluster.proposer).process!;
+        repeat(cluster, 100, () => process.work(80));
+        expect(await electionsDuring(cluster, 15_000)).to.equal(0);
+      });
+
+      it('if it is short of CPU time for 2 s in every 10', async () => {
+        const cluster = await healthyCluster(voters, seed);
+        const leader = cluster.proposer;
+        repeat(cluster, 10_000, () => cluster.clock.timer(2000, throttle(cluster, leader)));
+        expect(await electionsDuring(cluster, 25_000)).to.equal(0);
+      });
+
+      for (const bytesPerSecond of [250_000, 2_500_000])
+        it(`if all links carry ${bytesPerSecond / 1000} kB/s, and puts fill those of the leader`, async () => {
+          const cluster = await healthyCluster(voters, seed);
+          const hosts = cluster.machines.map(({ host }) => host);
+          for (const host of hosts) cluster.simulation.network.limitSending(host, hosts, bytesPerSecond);
+          const elections = countElections(cluster);
+          const clients = new OpenLoopClients(
+            cluster,
+            [cluster.proposer],
+            (1.1 * bytesPerSecond) / (voters - 1),
+          );
+          await cluster.pass(12_000);
+          clients.stop();
+          expect(elections()).to.equal(0);
+        });
+
+      it('if a burst of puts fills its link for 3 s', async () => {
+        const cluster = await healthyCluster(voters, seed);
+        narrowLink.begin(cluster, cluster.proposer);
+        const burstBytes = 750_000 / (voters - 1);
+        const burst = new OpenLoopClients(cluster, [cluster.proposer], 2 * burstBytes);
+        cluster.clock.timer(500, burst.stop);
+        const elections = countElections(cluster);
+        await cluster.pass(15_000);
+        expect(elections()).to.equal(0);
+      });
+    });
+
+    describe(`After ${voters} voters have replaced a slow leader (seed ${seed})`, () => {
+      /** Throttles the present leader under a light load, and returns the elections in that time. */
+      async function throttleLeader(cluster: SimulatedCluster, durationMs: number): Promise<number> {
+        const leader = cluster.proposer;
+        const elections = countElections(cluster);
+        const stopClients = repeat(cluster, 200, () =>
+          new OpenLoopClients(cluster, [cluster.proposer]).stop(),
+        );
+        const recover = throttle(cluster, leader);
+        const endMs = cluster.clock.now() + durationMs;
+        await cluster.until(() => elections() > 0 || cluster.clock.now() >= endMs, durationMs + 1000);
+        recover();
+        stopClients();
+        await cluster.pass(500);
+        return elections();
+      }
+
+      it('they keep a successor that is slow too for ten minutes', async () => {
+        const cluster = await healthyCluster(voters, seed);
+        expect(await throttleLeader(cluster, recoveryMs)).to.equal(1);
+        const startMs = cluster.clock.now();
+        expect(await throttleLeader(cluster, 620_000)).to.equal(1);
+        expect(cluster.clock.now() - startMs).to.be.above(480_000);
+      });
+
+      it('they replace a successor that falls ill a minute later', async () => {
+        const cluster = await healthyCluster(voters, seed);
+        expect(await throttleLeader(cluster, recoveryMs)).to.equal(1);
+        await cluster.pass(60_000);
+        expect(await throttleLeader(cluster, recoveryMs)).to.equal(1);
+      });
+    });
+  }
