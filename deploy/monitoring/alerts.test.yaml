@@ -31,6 +31,16 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 20m
         exp_samples: []
+  - name: a slow member
+    interval: 1m
+    input_series:
+      - series: 'synod_peer_slow{job="synod", peer="3", cause="cpu"}'
+        values: '1x20'
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="SynodSlowMember"}', value: 1 }
   - name: two voters
     interval: 1m
     input_series:

@@ -53,6 +53,13 @@ groups:
         annotations:
           summary: 'The leader of {{ $labels.job }} is changing frequently.'
           description: Check for high CPU load and packet loss, or raise --election-timeout.
+      - alert: SynodSlowMember
+        expr: max by (job, peer, cause) (max_over_time(synod_peer_slow[1m])) == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'Replica {{ $labels.peer }} of {{ $labels.job }} responds more slowly than the others. Likely cause: {{ $labels.cause }}.'
+          description: For cpu, check its CPU limit. For network, check its link for packet loss and saturation. For load, run synod top.
       - alert: SynodReplicaBehind
         expr: synod_behind_slots > 1000
         for: 10m

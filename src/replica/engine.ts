@@ -34,11 +34,19 @@ export interface LeaderStatus {
   readonly longestStallMs: number;
 }
 
+export interface SlowMemberStatus {
+  readonly id: ReplicaId;
+  /** The likely cause, as named by the engine. */
+  readonly cause: string;
+}
+
 /** A running consensus engine. Closing its log closes the engine. */
 export interface Engine {
   readonly log: ReplicatedLog<Result>;
   /** Undefined if this engine has no leaders. */
   readonly leader: LeaderStatus | undefined;
+  /** The voters that respond much later than a majority does. Absent if the engine does not measure that. */
+  readonly slowMembers?: readonly SlowMemberStatus[];
   /** Whether the engine accepts client requests or can redirect them to the leader. */
   readonly isReady: boolean;
   /** Why the engine does not vote; empty if it does. */

@@ -84,6 +84,9 @@ function open(options: EngineOptions<OmnipaxosLink, RecoveredOmnipaxos>): Omnipa
     get leader() {
       return leaderStatus(peer);
     },
+    get slowMembers() {
+      return peer.slowMembers;
+    },
     get unavailableReason() {
       return peer.core.log.isIntact
         ? ''

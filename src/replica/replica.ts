@@ -507,6 +507,7 @@ export class Replica<Opened extends Engine = Engine> {
       state: this.#state,
       engine: this.#engineName,
       leader: this.engine.leader,
+      slowMembers: this.engine.slowMembers ?? [],
       log: this.engine.log,
       helloProtocol: this.helloProtocol,
       serving: this.serving,

@@ -11,7 +11,7 @@ import type { PeerRegistry, RefusalCause } from '../replicated-log/peer-registry
 import type { LogStatus, ReplicatedLog } from '../replicated-log/replicated-log.js';
 import type { DataDirectory } from './directory/data-directory.js';
 import type { DigestChecks } from './divergence.js';
-import type { AnyEngineName, EngineName, LeaderStatus } from './engine.js';
+import type { AnyEngineName, EngineName, LeaderStatus, SlowMemberStatus } from './engine.js';
 import type { Checkpoint, HelloProtocol } from './membership/handshake.js';
 
 export interface PeerStatus {
@@ -33,6 +33,8 @@ export interface PeerStatus {
   readonly refusal: string;
   /** The address and the cause, if its messages arrive but calls to it keep failing; otherwise empty. */
   readonly unreachableReason: string;
+  /** The likely cause if a majority of the voters finds the replica slow. */
+  readonly slowCause?: string | undefined;
 }
 
 /** The members that decide; all others are learners. */
@@ -131,6 +133,7 @@ export interface StatusSources {
   readonly state: KeyValueStateMachine;
   readonly engine: EngineName;
   readonly leader: LeaderStatus | undefined;
+  readonly slowMembers: readonly SlowMemberStatus[];
   readonly log: Pick<ReplicatedLog<unknown>, 'lastSlot' | 'applied' | 'status'>;
   readonly helloProtocol: Pick<HelloProtocol, 'lastHello' | 'unreachableReason'>;
   readonly serving: boolean;
@@ -203,7 +206,7 @@ function storageStatus({ log, snapshots, stateFiles: { current } }: DataDirector
 }
 
 function peerStatus(
-  { registry, log, helloProtocol, inContact }: StatusSources,
+  { registry, log, helloProtocol, inContact, slowMembers }: StatusSources,
   id: ReplicaId,
   peerAddress: string,
 ): PeerStatus {
@@ -211,6 +214,7 @@ function peerStatus(
   const peer = registry.peer(id);
   const hello = helloProtocol.lastHello(id);
   const peerUrls = registry.urlsOf(id);
+  const slowMember = slowMembers.find((member) => member.id === id);
   return {
     id,
     address: registry.clientAddresses.get(id),
@@ -224,5 +228,6 @@ function peerStatus(
     inContact: inContact.includes(id),
     refusal: peer.refusal,
     unreachableReason: helloProtocol.unreachableReason(id),
+    ...(slowMember && { slowCause: slowMember.cause }),
   };
 }

@@ -13,6 +13,7 @@ import { buildInfo } from './build-info.js';
 const peerToWire = ({ id, lastHeardMsAgo, ...peer }: PeerStatus): PeerMessage => ({
   ...peer,
   replicaId: id,
+  slowCause: peer.slowCause ?? '',
   address: peer.address ?? '',
   incarnation: peer.incarnation ?? '',
   lastHeardMsAgo: lastHeardMsAgo === undefined ? undefined : Math.round(lastHeardMsAgo),

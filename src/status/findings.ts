@@ -147,6 +147,21 @@ const linkCut: Check = (members) => {
   return undefined;
 };
 
+const slowAdvice: Readonly<Record<string, string>> = {
+  cpu: 'Its process gets too little CPU time. Check its CPU limit and the other load on its machine.',
+  load: 'It is busy with its own work. Find the clients with `synod top`, or spread them over the replicas.',
+  network: 'Its link probably loses packets or is full. Check its network.',
+};
+
+const slowMember: Check = (members, all) => {
+  const peer = all
+    .flatMap(({ report }) => report?.peers ?? [])
+    .find(({ id, slowCause }) => slowCause !== '' && members.some((member) => member.id === id));
+  if (peer === undefined) return undefined;
+  const advice = slowAdvice[peer.slowCause] ?? 'Check its CPU and its network.';
+  return { state: 'trouble', detail: `Replica ${peer.id} responds more slowly than the others. ${advice}` };
+};
+
 const catchingUp: Check = (members) => {
   const found = members.filter(({ report }) => report !== undefined && isCatchingUp(report));
   if (found.length === 0) return undefined;
@@ -176,6 +191,7 @@ export function worstFinding(all: readonly MemberState[]): Finding | undefined {
       slowReads,
       trouble,
       linkCut,
+      slowMember,
       catchingUp,
     ]) {
       const finding = check(members, all);

@@ -39,6 +39,7 @@ const peerReport = (peer: Peer) => ({
   inContact: peer.inContact,
   refusal: peer.refusal,
   unreachableReason: peer.unreachableReason,
+  slowCause: peer.slowCause,
 });
 
 const storageReport = (storage: Storage) => ({

@@ -13,6 +13,7 @@ export const peerReport = (id: number, changes: Partial<PeerReport> = {}): PeerR
   inContact: true,
   refusal: '',
   unreachableReason: '',
+  slowCause: '',
   ...changes,
 });
 

@@ -195,6 +195,26 @@ describe("The shipped alerts and etcd's, with Prometheus and real causes", funct
     },
   );
 
+  fires(['SlowMember'], 'one of three replicas is stopped for 80 of each 100 ms', async () => {
+    const members = await lab.startCluster(3);
+    const { command } = members[0];
+    let isOver = false;
+    const throttle = async () => {
+      while (!isOver) {
+        command.kill('SIGSTOP');
+        await sleep(80);
+        command.kill('SIGCONT');
+        await sleep(20);
+      }
+    };
+    const cause = () => {
+      for (const member of members) keepWriting(member, 20);
+      void throttle();
+      lab.cleanups.push(() => (isOver = true));
+    };
+    return { clusters: [members], cause };
+  });
+
   fires(
     [
       'SlowDisk',

@@ -111,6 +111,11 @@ const cases: [name: string, answers: ReachableStatus[], start: string][] = [
     cluster({ all: slowReads }),
     'critical: The cluster is unavailable. Replica 1: linearizable reads take longer than 5.2 s. If this lasts',
   ],
+  [
+    'a slow member',
+    cluster({ each: { 1: { peers: [peerReport(1), peerReport(2), peerReport(3, { slowCause: 'cpu' })] } } }),
+    'warning: 3 of 3 replicas are serving. The cluster can tolerate one failure. Replica 3 responds more slowly than the others. Its process gets too little CPU time.',
+  ],
   ['repeated endpoints', [...cluster({}), ...cluster({})], 'ok: 3 of 3'],
   ['no answer', [], 'critical: No replica is responding.'],
   [

@@ -21,7 +21,7 @@ import { Probes } from './probes.js';
 import type { RecoveredOmnipaxos } from './recovery.js';
 import { RoundLength } from './round-length.js';
 import type { Exchange, OmnipaxosLink } from './service.js';
-import { SlowMemberRules } from './slow-member.js';
+import { SlowMemberRules, type SlowMember } from './slow-member.js';
 import { Step, type CoreEvent } from './step.js';
 import { Ticker } from './ticker.js';
 import { traceOutgoing, traceReceived, writePointsOf } from './trace-points.js';
@@ -318,6 +318,11 @@ export class OmnipaxosPeer {
       heartbeats: this.#core.election.lateHeartbeats,
       longestStallMs: this.#ticker.longestStallMs,
     };
+  }
+
+  /** The voters that a prompt majority finds slow. */
+  get slowMembers(): readonly SlowMember[] {
+    return this.#slowMemberRules.slowMembers;
   }
 
   /** Whether a peer is connected, and none of the latest probes to it was late. */

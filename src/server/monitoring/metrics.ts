@@ -155,6 +155,13 @@ function clusterMetrics({
     gauge('synod_voters_settled', 'Whether the last membership change has completed.', voters?.isSettled),
     gauge('synod_behind_slots', 'Number of slots this replica lags behind its peers.', behindSlots),
     gauge(
+      'synod_peer_slow',
+      'Whether a majority of the voters finds the peer slow.',
+      peers
+        .filter((peer) => peer.id !== id)
+        .map(({ id: peer, slowCause = '' }) => [{ peer, cause: slowCause }, slowCause !== ''] as const),
+    ),
+    gauge(
       'synod_peer_in_contact',
       'Whether the peer is reachable.',
       ofPeers((peer) => peer.inContact),

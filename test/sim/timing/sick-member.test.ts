@@ -9,6 +9,7 @@ import {
   OpenLoopClients,
   othersThan,
   packetLoss,
+  packetLossAfterDelays,
   repeat,
   slowSyncs,
   throttle,
@@ -17,12 +18,13 @@ import {
 
 const recoveryMs = 10_000;
 
-/** Each ailment, and the elections that it causes at the leader. A majority does not need the disk of its leader. */
-const ailments: readonly (readonly [Ailment, number])[] = [
-  [slowSyncs, 0],
-  [cpuQuota, 1],
-  [packetLoss, 1],
-  [narrowLink, 1],
+/** Each ailment, the elections that it causes at the leader, and the cause in the status. A majority does not need the disk of its leader. */
+const ailments: readonly (readonly [Ailment, number, string | undefined])[] = [
+  [slowSyncs, 0, undefined],
+  [cpuQuota, 1, 'cpu'],
+  [packetLoss, 1, 'network'],
+  [packetLossAfterDelays, 1, 'network'],
+  [narrowLink, 1, 'network'],
 ];
 
 /** Counts the elections while two members have clients. */
@@ -37,7 +39,7 @@ async function electionsDuring(cluster: SimulatedCluster, durationMs: number): P
 for (const seed of seedsOfRun(1, 10))
   for (const voters of [3, 5]) {
     describe(`One sick member of ${voters} (seed ${seed})`, () => {
-      for (const [ailment, leaderElections] of ailments)
+      for (const [ailment, leaderElections, cause] of ailments)
         for (const role of ['leader', 'follower'])
           it(`costs the clients of the others nothing after 10 s: a ${role} that ${ailment.name}`, async () => {
             const cluster = await healthyCluster(voters, seed);
@@ -52,7 +54,15 @@ for (const seed of seedsOfRun(1, 10))
             const elections = countElections(cluster);
             ailment.begin(cluster, sick);
             await cluster.pass(recoveryMs);
+            const named = new Set<string>();
+            repeat(cluster, 500, () => {
+              for (const { id, slowCause } of cluster.replica(othersThan(cluster, sick)[0]!).status().peers)
+                if (slowCause !== undefined) named.add(`${id}: ${slowCause}`);
+            });
             const { failed, p99Ms } = await clients.measure(5000);
+            expect([...named], 'slow members').to.deep.equal(
+              cause === undefined ? [] : [`${sick}: ${cause}`],
+            );
             expect(failed, 'failed calls').to.equal(0);
             expect(p99Ms, 'p99').to.be.below(40);
             expect(elections(), 'elections').to.equal(role === 'leader' ? leaderElections : 0);

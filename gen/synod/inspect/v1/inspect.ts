@@ -332,6 +332,11 @@ export interface Peer {
    * failing; otherwise empty.
    */
   unreachableReason: string;
+  /**
+   * Empty unless a majority of the voters finds this replica slow. The likely cause
+   * is then "cpu", "load" or "network".
+   */
+  slowCause: string;
 }
 
 export interface Instance {
@@ -1979,6 +1984,7 @@ function createBasePeer(): Peer {
     peerAddress: "",
     inContact: false,
     unreachableReason: "",
+    slowCause: "",
   };
 }
 
@@ -2016,6 +2022,9 @@ export const Peer: MessageFns<Peer> = {
     }
     if (message.unreachableReason !== "") {
       writer.uint32(90).string(message.unreachableReason);
+    }
+    if (message.slowCause !== "") {
+      writer.uint32(98).string(message.slowCause);
     }
     return writer;
   },
@@ -2119,6 +2128,14 @@ export const Peer: MessageFns<Peer> = {
             }
 
             message.unreachableReason = reader.string();
+            continue;
+          }
+          case 12: {
+            if (tag !== 98) {
+              break;
+            }
+
+            message.slowCause = reader.string();
             continue;
           }
         }
