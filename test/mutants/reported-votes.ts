@@ -21,19 +21,6 @@ export const reportedVoteMutants: readonly Mutant[] = [
     ],
   },
   {
-    name: 'report-of-another-ballot',
-    rule: 'R28: both votes have the same ballot',
-    engine,
-    detectedBy: 'sim/follower-decisions',
-    edits: [
-      {
-        file: 'engines/omnipaxos/known-votes.js',
-        find: 'endUnder(this.#reported, ballot)',
-        replace: 'this.#reported.acceptedEnd',
-      },
-    ],
-  },
-  {
     name: 'read-ignores-reports',
     rule: 'R28: a read at the leader covers the reported votes',
     engine,
@@ -94,6 +81,22 @@ export const reportedVoteMutants: readonly Mutant[] = [
         find: 'Math.min(report.end, durableEnd)',
         replace: 'report.end',
       },
+    ],
+  },
+  {
+    name: 'dropped-report-counts',
+    rule: 'R28: a follower decides nothing with a report from before its last promise',
+    engine,
+    detectedBy: 'sim/follower-decisions',
+    edits: [{ file: 'engines/omnipaxos/sequence-paxos.js', find: 'this.#votes.dropReport();', replace: '' }],
+  },
+  {
+    name: 'read-waits-for-dropped-report',
+    rule: 'R15: a dropped report releases the reads that already wait for it',
+    engine,
+    detectedBy: 'sim/follower-decisions',
+    edits: [
+      { file: 'engines/omnipaxos/read-barrier.js', find: 'this.#lowerDropped(round.reports);', replace: ';' },
     ],
   },
   {

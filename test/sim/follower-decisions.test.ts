@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import type { Message } from '../../src/engines/omnipaxos/messages.js';
+import { seedsOfRun } from '../support/exhaustive.js';
 import { seed } from '../support/run-settings.js';
 import type { SimulatedCluster } from '../support/simulated-cluster.js';
 import { distantCluster } from './timing/distant-cluster.js';
@@ -66,6 +67,24 @@ describe(`a follower that has the vote of its leader (seed ${seed})`, () => {
     expect(await cluster.run(read)).to.include({ value: 'new' });
   });
 
+  it('does not count that vote after it has told the leader that it lacks the entry', async () => {
+    const { cluster, leader, follower, other, put, get } = await distantCluster(10);
+    cluster.machine(other).hangDisk();
+    // The report reveals a gap, so the follower promises again, and then gets the entry. Its vote is lost.
+    const heal = lose(
+      cluster,
+      (message) =>
+        message.kind === 'accepted' || (message.kind === 'accept-decide' && message.values.length > 0),
+    );
+    let isDone = false;
+    const written = put(follower, 'new').then(() => (isDone = true));
+    await cluster.pass(80);
+    expect(await cluster.run(get(leader), 30)).to.include({ value: 'old' });
+    expect(isDone).to.equal(false);
+    heal();
+    await cluster.run(written);
+  });
+
   it('does not count that vote under the next ballot', async () => {
     const { cluster, leader, follower, other, put } = await distantCluster(10);
     // The follower receives the report without the entry.
@@ -84,3 +103,32 @@ describe(`a follower that has the vote of its leader (seed ${seed})`, () => {
     await cluster.run(written);
   });
 });
+
+for (const seed of seedsOfRun(12, 100))
+  describe(`followers whose disks fill up during their writes (seed ${seed})`, () => {
+    for (const stopped of ['follower', 'other'] as const)
+      it(`let the leader read, also without the ${stopped === 'other' ? 'second' : 'first'} of them`, async () => {
+        const distant = await distantCluster(2, { seed, segmentBytes: 2 ** 14 });
+        const { cluster, leader, follower, other, put, get } = distant;
+        const followers = [follower, other];
+        const random = cluster.simulation.randomFor('writes');
+        for (const id of followers)
+          cluster.machine(id).disk.capacityBytes = cluster.machine(id).disk.usedBytes;
+        const isFull = (id: number) => cluster.replica(id).status().storage?.hasSpace === false;
+        const endMs = cluster.clock.now() + 1000;
+        while (cluster.clock.now() < endMs) {
+          for (const id of cluster.ids) {
+            put(id, 'x'.repeat(500)).catch(() => undefined);
+            get(id).catch(() => undefined);
+          }
+          await cluster.pass(random.between(1, 12));
+        }
+        expect(followers.map(isFull)).to.deep.equal([true, true]);
+        const before = await cluster.run(get(leader), 500);
+        // The leader repeats its Prepare with a growing pause.
+        await cluster.pass(4000);
+        cluster.crash(distant[stopped]);
+        await cluster.pass(500);
+        expect(await cluster.run(get(leader), 500)).to.deep.equal(before);
+      });
+  });

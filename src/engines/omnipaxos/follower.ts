@@ -51,6 +51,7 @@ function sendPromise(
     decidedEnd,
     floor,
     isIntact,
+    hasDroppedReports: true,
   } as const;
   // The leader must fetch truncated entries as a snapshot, which it derives from `floor`.
   const end = first < floor ? first : acceptedEnd;

@@ -15,7 +15,8 @@ const endUnder = (vote: Vote, ballot: Ballot): Slot =>
 export class KnownVotes {
   /** Undefined from a start with a damaged log until the repaired one is durable, because votes may be missing (R6). */
   #own: Vote | undefined;
-  #reported: Vote = { ballot: undefined, acceptedEnd: 0 };
+  /** Every promise drops it, so it belongs to the promised ballot. */
+  #reportedEnd: Slot = 0;
 
   /** @param recovered the log at the start, all of which is durable */
   constructor(recovered: LogView) {
@@ -26,8 +27,12 @@ export class KnownVotes {
     this.#own = vote;
   }
 
-  onReport(vote: Vote): void {
-    this.#reported = vote;
+  onReport(acceptedEnd: Slot): void {
+    this.#reportedEnd = acceptedEnd;
+  }
+
+  dropReport(): void {
+    this.#reportedEnd = 0;
   }
 
   /** No process of this replica has decided this slot or a later one with a report of this ballot. Undefined if that is unknown. */
@@ -35,8 +40,8 @@ export class KnownVotes {
     return this.#own && endUnder(this.#own, ballot);
   }
 
-  /** The end of the entries that have both votes under this ballot. */
+  /** The end of the entries that have both votes under the promised ballot. */
   chosenEnd(ballot: Ballot): Slot {
-    return Math.min(this.durableEnd(ballot) ?? 0, endUnder(this.#reported, ballot));
+    return Math.min(this.durableEnd(ballot) ?? 0, this.#reportedEnd);
   }
 }

@@ -90,8 +90,15 @@ export function onPromise(
     values,
   });
   if (phase.kind === 'preparing') return tryLead(context, phase);
+  withdrawReports(phase, from, message);
   syncFollower(context, phase, from, message, timeout);
   return phase;
+}
+
+/** Reads need not cover a report that the follower has dropped before it had the entries, as after its disk has filled up (R28). */
+function withdrawReports({ reportedEnds }: Leading, from: ReplicaId, promise: Promised): void {
+  if (promise.hasDroppedReports && promise.isIntact)
+    reportedEnds.set(from, Math.min(reportedEnds.get(from) ?? 0, promise.acceptedEnd));
 }
 
 type PromisedFollower = Extract<Follower, { readonly kind: 'promised' }>;

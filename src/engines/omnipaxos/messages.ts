@@ -85,6 +85,8 @@ export interface Promised {
   readonly floor: Slot;
   /** False if damage may have removed entries. Such a log is synchronized but never adopted. */
   readonly isIntact: boolean;
+  /** The sender decides nothing more with the votes that the leader has reported before this `sync` (R28). */
+  readonly hasDroppedReports?: true;
   /** Number of this page, which has the consecutive values from `first` on. */
   readonly page: number;
   readonly first: Slot;

@@ -76,7 +76,7 @@ export interface Leading {
   readonly followers: Map<ReplicaId, Follower>;
   /** How much of the log each member, including this one, has persisted under this ballot. */
   readonly acceptedEnds: Map<ReplicaId, Slot>;
-  /** How much of its own vote this leader has reported to each follower, in any session (R28). */
+  /** How much of its own vote this leader has reported to each follower, in any session, unless that has dropped it (R28). */
   readonly reportedEnds: Map<ReplicaId, Slot>;
 }
 

@@ -207,6 +207,14 @@ export class ReadBarrier {
     return reports;
   }
 
+  /** A follower that has dropped a report is not asked about it again. */
+  #lowerDropped(reports: readonly Report[]): void {
+    const { phase } = this.#options.peer.core;
+    if (phase.kind !== 'leading') return;
+    for (const report of reports)
+      report.end = Math.min(report.end, phase.reportedEnds.get(report.follower) ?? 0);
+  }
+
   #requested(from: ReplicaId, { number, promised }: ReadIndexRequest): void {
     const { leadership, core, registry } = this.#options.peer;
     if (leadership.kind !== 'leading') return;
@@ -239,7 +247,8 @@ export class ReadBarrier {
     const { peer } = this.#options;
     for (let [round] = this.#rounds; round?.kind === 'confirming'; [round] = this.#rounds) {
       if (!includesMajority(peer.core.epoch, round.confirmed)) return;
-      // With full disks, the decision may never come. A further confirmation can then lower the index.
+      // With full disks, the decision may never come. A further confirmation or a promise can then lower the index.
+      if (endOf(round.reports) > peer.decidedEnd) this.#lowerDropped(round.reports);
       if (endOf(round.reports) > peer.decidedEnd) return;
       const end = Math.max(round.end, endOf(round.reports));
       this.#confirmers ??= this.#steadyConfirmersOf(round);

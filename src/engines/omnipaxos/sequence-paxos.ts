@@ -290,6 +290,7 @@ export class SequencePaxos {
     this.#election.onPrepareReceived(from, ballot);
     // Each repeated promise would wait for the disk too.
     if (order === 0 && this.#leaveUnlessAccepting()) return;
+    this.#votes.dropReport();
     this.phase = onPrepare(this.#context, from, message);
   }
 
@@ -302,10 +303,12 @@ export class SequencePaxos {
   #handleAcceptDecide(from: ReplicaId, message: AcceptDecide): void {
     if (this.#hasOtherBallot(from, message.ballot) || this.phase.kind !== 'following') return;
     if (message.values.length > 0 && this.#leaveUnlessAccepting()) return;
+    const { sync, votedEnd } = message;
+    const isCurrent = sync === this.phase.sync;
     this.phase = onAcceptDecide(this.#context, this.phase, from, message);
-    const { ballot, votedEnd } = message;
-    if (votedEnd === undefined || !includesMajority(this.#context.epoch, [this.#context.me, from])) return;
-    this.#votes.onReport({ ballot, acceptedEnd: votedEnd });
+    if (votedEnd === undefined || !isCurrent) return;
+    if (!includesMajority(this.#context.epoch, [this.#context.me, from])) return;
+    this.#votes.onReport(votedEnd);
     this.#decideByVotes();
   }
 

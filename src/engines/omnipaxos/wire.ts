@@ -86,6 +86,7 @@ function kindToWire(message: Message): WireKind {
           ...entriesToWire(message),
           ...ballotsToWire(message),
           counted: message.isIntact,
+          hasDroppedReports: message.hasDroppedReports === true,
         },
       };
     case 'accept-sync':
@@ -160,6 +161,7 @@ const promiseFromWire = (message: PromiseMessage): Promised => ({
   ...stateFromWire(message),
   floor: plausible('floor', message.floor),
   isIntact: message.counted,
+  ...(message.hasDroppedReports && { hasDroppedReports: true }),
   page: plausible('page', message.page),
   first: plausible('first slot', message.first),
   values: message.values,

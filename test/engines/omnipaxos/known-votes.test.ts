@@ -7,7 +7,7 @@ describe('KnownVotes', () => {
   it('names no end of a damaged log until its repair is durable', () => {
     const ballot = { round: 1, replica: replicaId(1) };
     const votes = new KnownVotes(new AcceptedLog({ ...emptyLog, accepted: ballot, isIntact: false }));
-    votes.onReport({ ballot, acceptedEnd: 3 });
+    votes.onReport(3);
     expect([votes.durableEnd(ballot), votes.chosenEnd(ballot)]).to.deep.equal([undefined, 0]);
     votes.onOwnVote({ ballot, acceptedEnd: 5 });
     expect([votes.durableEnd(ballot), votes.chosenEnd(ballot)]).to.deep.equal([5, 3]);

@@ -20,6 +20,7 @@ describe('the model of decisions by followers', () => {
     ['read ignores reports', 1, 'stale'],
     ['read trusts the decided index', 1, 'stale'],
     ['read trusts a damaged log', 1, 'stale'],
+    ['damaged log drops reports', 1, 'stale'],
   ] as const) {
     it(`finds the mistake "${mistake}"`, () => {
       expect(() => visitAllStates({ slots: 1, ballots, mistake })).to.throw(violation);

@@ -43,7 +43,8 @@ export type Mistake =
   | 'report of another ballot'
   | 'read ignores reports'
   | 'read trusts the decided index'
-  | 'read trusts a damaged log';
+  | 'read trusts a damaged log'
+  | 'damaged log drops reports';
 
 export interface Model {
   readonly slots: number;
@@ -121,6 +122,11 @@ function* stepsOfFollower({ replicas, leaders }: State, id: number, { mistake }:
   const end =
     memory.ballot === ballot ? memory.entries.length + 1 : Math.max(leader.adopted, leader.votes[id]!);
   yield (state) => (state.replicas[id]!.memory = { ballot, entries: leader.entries.slice(0, end) });
+  // A repeated promise follows the sync of all earlier votes. The follower ignores earlier reports from then on.
+  const mayDrop = !replicas[id]!.isDamaged || mistake === 'damaged log drops reports';
+  if (mayDrop && memory.ballot === disk.ballot && memory.entries === disk.entries)
+    yield (state) =>
+      (state.leaders[ballot]!.reports[id] = Math.min(leader.reports[id]!, disk.entries.length));
   const own = endUnder(mistake === 'own vote before the sync' ? memory : disk, ballot);
   const reported = (mistake === 'report of another ballot' ? leaders[0]! : leader).reports[id]!;
   for (let known = 1; known <= Math.min(own, reported); known += 1)

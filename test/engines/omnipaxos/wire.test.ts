@@ -73,7 +73,11 @@ const messages: Readonly<Record<Kind, fc.Arbitrary<Message>>> = {
     report: fc.record({ slow: ids, prompt: ids, cause: fc.constantFrom('load', 'cpu', 'network') }),
   }),
   prepare: of('prepare', state),
-  promise: of('promise', { ...state, ...page, floor: count, isIntact: fc.boolean() }),
+  promise: sometimesWith(
+    'hasDroppedReports',
+    fc.constant(true),
+    of('promise', { ...state, ...page, floor: count, isIntact: fc.boolean() }),
+  ),
   'accept-sync': of('accept-sync', {
     ...page,
     ballot,

@@ -186,6 +186,11 @@ export interface Promise {
   values: Buffer[];
   /** Whether this is the last page. */
   last: boolean;
+  /**
+   * Whether the sender will not use any voted_end that was sent before the Prepare.
+   * Release 0.6.0 keeps them.
+   */
+  hasDroppedReports: boolean;
 }
 
 /**
@@ -1219,6 +1224,7 @@ function createBasePromise(): Promise {
     first: 0,
     values: [],
     last: false,
+    hasDroppedReports: false,
   };
 }
 
@@ -1256,6 +1262,9 @@ export const Promise: MessageFns<Promise> = {
     }
     if (message.last !== false) {
       writer.uint32(88).bool(message.last);
+    }
+    if (message.hasDroppedReports !== false) {
+      writer.uint32(96).bool(message.hasDroppedReports);
     }
     return writer;
   },
@@ -1359,6 +1368,14 @@ export const Promise: MessageFns<Promise> = {
             }
 
             message.last = reader.bool();
+            continue;
+          }
+          case 12: {
+            if (tag !== 96) {
+              break;
+            }
+
+            message.hasDroppedReports = reader.bool();
             continue;
           }
         }
