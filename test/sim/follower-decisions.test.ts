@@ -67,7 +67,7 @@ describe(`a follower that has the vote of its leader (seed ${seed})`, () => {
     expect(await cluster.run(read)).to.include({ value: 'new' });
   });
 
-  it('does not count that vote after it has told the leader that it lacks the entry', async () => {
+  it('does not count that vote after a promise that says that it lacks the entry', async () => {
     const { cluster, leader, follower, other, put, get } = await distantCluster(10);
     cluster.machine(other).hangDisk();
     // The report reveals a gap, so the follower promises again, and then gets the entry. Its vote is lost.

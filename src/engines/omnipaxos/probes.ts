@@ -1,6 +1,6 @@
 /**
  * Heartbeats show whether a peer is alive, but not how well it responds: followers do not ask each other, a round that waits for one
- * peer asks nobody, and a CPU quota with the period of a round delays either all heartbeats or none. Voters therefore send each other
+ * peer asks no other, and a CPU quota with the period of a round delays either all heartbeats or none. Voters therefore send each other
  * probes at random moments, which wait on the stream like any other message. A response also carries what its sender has measured.
  *
  * An idle cluster without delays sends one probe for each new connection. A peer gets them only if its heartbeats say that it responds to them.

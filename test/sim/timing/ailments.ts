@@ -53,7 +53,7 @@ export const packetLoss: Ailment = {
   begin: (cluster, id) => cluster.simulation.network.losePackets(cluster.machine(id).host, 0.2),
 };
 
-/** The rounds then wait up to 2 s for a heartbeat, so that they depose nobody. */
+/** The rounds then wait up to 2 s for a heartbeat, so that they depose no leader. */
 export const packetLossAfterDelays: Ailment = {
   name: 'loses a fifth of its packets after all have measured delays',
   begin: (cluster, id) => {
