@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { copyFile, mkdir, readdir } from 'node:fs/promises';
+import { copyFile, mkdir, readdir, rm, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { freePorts } from '../../support/free-ports.js';
 import { startLocalCluster, type LocalCluster } from '../../support/local-cluster.js';
@@ -21,6 +21,7 @@ const examples: Readonly<Record<string, Example>> = {
     prints: /^greeting: hello, world\nhash chain grew from: ""\nmissing: undefined\n$/,
   },
   'embedded-replicas.mjs': { takes: 'port', prints: /^written through 3 replicas\nkept by: a majority\n$/ },
+  'generated-client.mjs': { takes: 'endpoints', prints: /^hello, world\n$/ },
   'leader-job.mjs': { takes: 'endpoints', names: ['one'], prints: /^one completed run 1\n/ },
   'service-registry.mjs': { takes: 'endpoints', names: ['one', 'url'], prints: /instances: url\n/ },
   'not-generated.mjs': {
@@ -38,6 +39,9 @@ const examples: Readonly<Record<string, Example>> = {
 async function copyOf(release: string, source: string, name: string): Promise<string> {
   const folder = join('build/release-examples', release);
   await mkdir(folder, { recursive: true });
+  // An example can also import a generated stub from ../build.
+  await rm('build/release-examples/build', { force: true });
+  await symlink('..', 'build/release-examples/build');
   await copyFile(join(source, name), join(folder, name));
   return join(folder, name);
 }
