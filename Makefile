@@ -228,12 +228,17 @@ build/apps/kubernetes/.built:
 	micromamba create --quiet --yes --prefix $(CURDIR)/$(@D) --channel conda-forge kubernetes-server=1.34.3 kubernetes-client=1.34.3
 	@touch $@
 
+build/apps/bucket/.built:
+	micromamba create --quiet --yes --prefix $(CURDIR)/$(@D)/oldest --channel conda-forge rclone=1.61.1
+	micromamba create --quiet --yes --prefix $(CURDIR)/$(@D)/newest --channel conda-forge rclone=1.73.3 seaweedfs=4.18
+	@touch $@
+
 build/envtest/suite: $(wildcard test/apps/release/envtest/*)
 	go build -C test/apps/release/envtest -o $(CURDIR)/$@ .
 	@touch $@
 
 # kubeadm's command line has fixed ports, so Kubernetes gets a network of its own.
-apps: build-tests build/interop/.built build/apps/.built build/apps/kubernetes/.built build/envtest/suite release ## run Kubernetes, Patroni and etcd3gw on Synod and on etcd, and test the archive; needs what interop and release need, strace and PostgreSQL
+apps: build-tests build/interop/.built build/apps/.built build/apps/bucket/.built build/apps/kubernetes/.built build/envtest/suite release ## run Kubernetes, Patroni and etcd3gw on Synod and on etcd, and test the archive and backups to S3; needs what interop and release need, strace and PostgreSQL
 	@$(ISOLATED) $(MOCHA) --jobs 1 $(call tests_in,apps-isolated)
 	@$(MOCHA) --jobs 2 $(call tests_in,apps)
 

@@ -50,7 +50,7 @@ function isLeftOut(file) {
 /** A file belongs to the first tier that it matches. The folders in `first` are slow, so they start early, and fast files fill the end. */
 const tiers = {
   compat: { matches: beginsWith('compatibility/releases/') },
-  'apps-isolated': { matches: beginsWith('apps/kubernetes/ apps/release/') },
+  'apps-isolated': { matches: beginsWith('apps/bucket/ apps/kubernetes/ apps/release/') },
   apps: { matches: beginsWith('apps/') },
   deploy: { matches: beginsWith('deploy/') },
   machines: { matches: beginsWith('machines/') },

@@ -27,6 +27,7 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
     { command: 'shard where', prints: /^3$/m },
     { command: 'get acme', prints: /^gold$/m },
   ],
+  'docs/backup-to-s3.md': [{ command: '', notRun: 'test/apps/bucket follows this page' }],
   'docs/shard-recovery.md': [{ command: '', notRun: 'test/api/shards/restore.real follows these runbooks' }],
   'README.md': [
     { command: '--engine paxos', ready },
