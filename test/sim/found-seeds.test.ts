@@ -20,6 +20,7 @@ const found = [
   ['omnipaxos', 202, 'a machine started with its old disk while a backup was restored'],
   ['omnipaxos', 259, 'only removed voters had the end of their epoch, and no replica fetched it'],
   ['omnipaxos', 3767, 'a leader announced the slots of an installed snapshot as decided'],
+  ['omnipaxos', 7_100_077, 'a candidate learned decisions from a backlog, which the monitor overlooked'],
   ['omnipaxos', 9342, 'a segment that was sealed while others were dropped was lost with them'],
   ['omnipaxos', 12_481, 'an unanswered PutHash had hashed unobserved writes: no order was found'],
   [

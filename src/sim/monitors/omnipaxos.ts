@@ -118,13 +118,13 @@ export class OmnipaxosMonitor implements VotingMonitor {
     return;
   }
 
-  /** An installed snapshot covers only decided slots. */
+  /** An installed snapshot covers only decided slots. So does a peer's backlog, which only raises the floor. */
   onEvent(me: ReplicaId, event: string, details: Readonly<Record<string, unknown>>): void {
-    const { through } = details;
     this.#decisions.onEvent(me, event, details);
-    if (event === 'installed' && typeof through === 'number') {
-      this.#installedEnd.set(me, Math.max(this.#installedEnd.get(me) ?? 0, through + 1));
-    }
+    if (event !== 'installed' && event !== 'snapshot-floor-synced') return;
+    const { through, floor } = details;
+    const end = event === 'installed' ? Number(through) + 1 : Number(floor);
+    this.#installedEnd.set(me, Math.max(this.#installedEnd.get(me) ?? 0, end));
   }
 
   /** A restarted process must not reuse a ballot (R4). */
