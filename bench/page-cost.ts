@@ -1,4 +1,4 @@
-// Measures the processor time that an open page costs the replicas of a busy cluster. See docs/performance.md.
+// Measures the processor time that an open page costs the replicas of a busy cluster. See docs/reference/performance.md.
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Clerk } from '../src/client/clerk.js';

@@ -1,5 +1,5 @@
 // Usage: node release/archive.js [NODE_DIR]
-// Writes the archive, its unpacked tree and SHA256SUMS to build/release. docs/install.md describes the tree.
+// Writes the archive, its unpacked tree and SHA256SUMS to build/release. docs/start/install.md describes the tree.
 //
 // Without NODE_DIR, the archive gets build/node and build/etcdctl. With it, only Node.js, npm and sh may be required, and Go is optional.
 // The archive is built in a scratch folder, so that a failure leaves the previous one.

@@ -15,7 +15,7 @@ build/etcdctl/etcdctl: test/interop/etcd/go.mod release/etcdctl.js release/tools
 node: build/node/bin/node ## put the Node.js of the release into build/node; needs micromamba and readelf
 
 build/node/bin/node: release/node-packages.txt release/node.js release/tools.js
-	@command -v micromamba > /dev/null || { echo 'micromamba is not installed; without it, make release needs NODE_DIR (see docs/install.md).' >&2; exit 1; }
+	@command -v micromamba > /dev/null || { echo 'micromamba is not installed; without it, make release needs NODE_DIR (see docs/start/install.md).' >&2; exit 1; }
 	node release/node.js
 
 # test/apps/release has no network. It builds an archive with the oldest supported Node.js, and with Debian's version of npm.

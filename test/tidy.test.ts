@@ -44,10 +44,30 @@ function brokenLinks(page: string): string[] {
   return links.filter((link) => {
     if (/^[a-z]+:/.test(link)) return false;
     const [path, anchor] = link.split('#');
-    const target = path === '' ? page : join(dirname(page), path!);
-    return !existsSync(target) || (anchor !== undefined && !anchorsOf(target).includes(anchor));
+    return !exists(path === '' ? page : join(dirname(page), path!), anchor);
   });
 }
+
+function exists(path: string, anchor?: string): boolean {
+  return existsSync(path) && (anchor === undefined || anchorsOf(path).includes(anchor));
+}
+
+function isDead(link: string): boolean {
+  const [path = '', anchor] = link.split('#');
+  return !exists(path, anchor);
+}
+
+/** The pages and headings that the messages, the help and the files in deploy/ of a release name. Never remove one. */
+const releasedLinks = [
+  'docs/deployment.md',
+  'docs/design.md',
+  'docs/etcd-api.md',
+  'docs/install.md',
+  'docs/security.md',
+  'docs/shard-recovery.md#group-1-is-lost',
+  'docs/shards.md',
+  'docs/upgrade.md',
+];
 
 describe('tidy', () => {
   it('lists only existing test files as slow', () => {
@@ -71,6 +91,19 @@ describe('tidy', () => {
   it('links only to files and headings that exist', () => {
     const broken = pages.flatMap((page) => brokenLinks(page).map((link) => `${page}: ${link}`));
     expect(broken).to.deep.equal([]);
+  });
+
+  it('keeps the pages and headings that a release names', () => {
+    expect(releasedLinks.filter(isDead)).to.deep.equal([]);
+  });
+
+  it('names only existing pages in messages, comments and the files of deploy/', () => {
+    const files = [...sources, ...textFiles('deploy', /(\.(yaml|json|service)|Containerfile)$/)];
+    const links = files.flatMap(
+      (path) => readFileSync(path, 'utf8').match(/\bdocs\/[a-z0-9/-]+\.md(#[a-z0-9-]+)?/g) ?? [],
+    );
+    expect(links).not.to.be.empty;
+    expect(links.filter(isDead)).to.deep.equal([]);
   });
 
   it('defines every invariant that a comment cites', () => {

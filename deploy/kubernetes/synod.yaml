@@ -1,4 +1,4 @@
-# Three replicas with TLS, for Kubernetes 1.31 or later. docs/deployment.md has the steps.
+# Three replicas with TLS, for Kubernetes 1.31 or later. docs/operate/deployment.md has the steps.
 apiVersion: v1
 kind: ConfigMap
 metadata:

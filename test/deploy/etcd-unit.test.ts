@@ -40,7 +40,7 @@ describe("Debian's unchanged etcd.service", () => {
       `synod etcdutl snapshot restore etcd.db --data-dir /var/lib/etcd/default --name db$MACHINE --initial-cluster ${members.join()} ` +
         '--initial-advertise-peer-urls http://10.0.0.$MACHINE:2380 && chown -R etcd /var/lib/etcd',
     );
-    await lab.follow('deployment.md', "Under etcd's unit", [{ command: '', on: allMachines }]);
+    await lab.follow('operate/deployment.md', "Under etcd's unit", [{ command: '', on: allMachines }]);
     for (const machine of allMachines) {
       expect(await lab.on(machine, `${etcdctl} get greeting --print-value-only`)).to.equal('hello');
       expect(await lab.on(machine, 'curl -fsS localhost:2379/metrics')).to.match(/^synod_voters 3$/m);

@@ -8,7 +8,7 @@ const routes = (verb: string) => `on 3 'for n in 1 2; do ip route ${verb} blackh
 const syncSeconds = `$(request 3 /metrics | grep -oP '^synod_sync_seconds_sum \\K\\d+')`;
 const inSection = (section: string, ...rules: Rule[]): Rule[] => rules.map((rule) => ({ ...rule, section }));
 
-/** Causes the failures of docs/troubleshooting.md, one after the other, in the cluster of docs/deployment.md. */
+/** Causes the failures of docs/operate/troubleshooting.md, one after the other, in the cluster of docs/operate/deployment.md. */
 export const failures: readonly Rule[] = [
   ...inSection(
     'Split network',

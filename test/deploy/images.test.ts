@@ -17,7 +17,7 @@ describe('the images', () => {
   for (const [user, flag] of Object.entries({ 1000: '', 1001: '--user 1001:0' }))
     it(`serve as user ${user}, report their health, and keep their data on the volume`, async () => {
       for (const starts of ['x', 'xx']) {
-        await lab.follow('deployment.md', 'Container', [
+        await lab.follow('operate/deployment.md', 'Container', [
           { command: 'docker run', replace: { '--detach': `--detach ${flag}` } },
         ]);
         await lab.eventually('docker healthcheck run synod');
@@ -36,7 +36,7 @@ describe('the images', () => {
   });
 
   it("have the three commands of etcd's image", async () => {
-    await lab.follow('install.md', 'Container images', [
+    await lab.follow('start/install.md', 'Container images', [
       { command: 'etcdctl put', append: '--command-timeout 2m --dial-timeout 2m' },
     ]);
     await lab.run('docker exec trial etcdctl snapshot save /tmp/backup.db');

@@ -13,10 +13,12 @@ describe('three control plane nodes of kubeadm under writes', function () {
   let first: Lab;
   let writers: ApiWriters | undefined;
 
-  const onFirst = (heading: string, ...rules: Rule[]) => first.follow('kubernetes.md', heading, rules);
-  const onAll = (heading: string) => Promise.all(nodes.map((node) => node.follow('kubernetes.md', heading)));
+  const onFirst = (heading: string, ...rules: Rule[]) =>
+    first.follow('from-etcd/kubernetes.md', heading, rules);
+  const onAll = (heading: string) =>
+    Promise.all(nodes.map((node) => node.follow('from-etcd/kubernetes.md', heading)));
   async function inTurn(heading: string) {
-    for (const node of nodes) await node.follow('kubernetes.md', heading);
+    for (const node of nodes) await node.follow('from-etcd/kubernetes.md', heading);
   }
   const runsSynodAt = (port: number) =>
     Promise.all(
@@ -113,7 +115,7 @@ describe('three control plane nodes of kubeadm under writes', function () {
     await writers!.expectAllWrites("in etcd's place");
     expect(await first.run('etcdctl member list')).to.match(/^(.*, started, .*:2380, .*:2379, false\n?){3}$/);
 
-    await nodes[2]!.follow('kubernetes.md', 'Upgrade Synod');
+    await nodes[2]!.follow('from-etcd/kubernetes.md', 'Upgrade Synod');
     await runDeployment('settled');
     await writers!.expectAllWrites('after kubeadm upgrade');
     expect(await runsSynodAt(2381)).to.deep.equal([true, true, true]);

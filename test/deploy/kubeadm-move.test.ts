@@ -6,7 +6,7 @@ import { Lab } from './lab.js';
 
 describe("kubeadm's control plane", () => {
   const lab = new Lab();
-  const follow = (heading: string) => lab.follow('kubernetes-snapshot.md', heading);
+  const follow = (heading: string) => lab.follow('from-etcd/kubernetes-snapshot.md', heading);
   const runsOnSynod = async () => /^synod_/m.test(await lab.run('curl -fsS 127.0.0.1:2381/metrics'));
   const secrets = () => lab.run('kubectl get secrets --output yaml');
   const containers = () => lab.run('kubectl get pods --output jsonpath={..containerID}');
@@ -74,7 +74,7 @@ describe("kubeadm's control plane", () => {
     const secretsBefore = await secrets();
     await lab.run(`docker tag synod-etcd:${version} ${image} && docker push ${image}`);
     await recordImage(`s/imageTag: .*/imageTag: ${tag}/`);
-    await lab.follow('kubernetes.md', 'Upgrade Synod');
+    await lab.follow('from-etcd/kubernetes.md', 'Upgrade Synod');
     expect(await lab.run('kubectl -n kube-system get pod etcd-lab -o jsonpath={.spec..image}')).to.equal(
       image,
     );

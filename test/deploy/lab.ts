@@ -68,20 +68,20 @@ export class Lab {
   /** Installs the release in the lab itself. */
   async install(): Promise<void> {
     await this.run('cp /clone/build/release/{*.tar.gz,SHA256SUMS} .');
-    await this.follow('install.md', 'Install the archive');
+    await this.follow('start/install.md', 'Install the archive');
   }
 
   async bootMachines(): Promise<void> {
     await this.install();
     await this.run('boot_machines');
-    await this.follow('install.md', 'Install the archive', [{ command: '', on: allMachines }]);
+    await this.follow('start/install.md', 'Install the archive', [{ command: '', on: allMachines }]);
     await this.onAll('! command -v node');
   }
 
   async buildImages(): Promise<void> {
     await this.install();
     await this.run('import_base_image');
-    await this.follow('install.md', 'Container images', [
+    await this.follow('start/install.md', 'Container images', [
       { command: 'trial', notRun: 'images.test.ts runs it' },
     ]);
     await this.run('cd');
@@ -91,7 +91,7 @@ export class Lab {
   async startNode(): Promise<void> {
     await this.buildImages();
     await this.run('start_node 10.0.0.254 && publish_kubernetes');
-    await this.follow('kubernetes.md', 'Publish the image');
+    await this.follow('from-etcd/kubernetes.md', 'Publish the image');
   }
 
   /** Prepares three nodes at 10.0.0.1 to 10.0.0.3 for kubeadm, and returns a shell in each. They share /root and /opt with the lab. */

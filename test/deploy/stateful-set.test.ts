@@ -20,9 +20,9 @@ describe('a new kubeadm cluster', () => {
 
   it('starts on Synod by the guide', async () => {
     await lab.startNode();
-    const [, config] = /```yaml\n([^`]*)/.exec(readFileSync('docs/kubernetes.md', 'utf8'))!;
+    const [, config] = /```yaml\n([^`]*)/.exec(readFileSync('docs/from-etcd/kubernetes.md', 'utf8'))!;
     writeFileSync('/root/kubeadm.yaml', config!);
-    await lab.follow('kubernetes.md', 'Create a new cluster', [
+    await lab.follow('from-etcd/kubernetes.md', 'Create a new cluster', [
       { command: 'kubeadm init', before: 'adapt_kubeadm_config' },
       { command: 'etcd --version', untilShown: true },
     ]);
@@ -47,9 +47,9 @@ describe('a new kubeadm cluster', () => {
       await lab.run(`docker tag synod:${version} ${image} && docker push ${image}`);
       await lab.run('serve_pod_names &');
       for (const volume of ['a', 'b', 'c', 'd']) await lab.run(`add_volume ${volume}`);
-      await lab.follow('deployment.md', 'Deployment');
+      await lab.follow('operate/deployment.md', 'Deployment');
       fitToOneNode('/root/deploy/kubernetes/synod.yaml');
-      await lab.follow('deployment.md', 'Kubernetes');
+      await lab.follow('operate/deployment.md', 'Kubernetes');
       await expectData();
       await waitFor('jsonpath={.status.disruptionsAllowed}=1', 'pdb/synod');
       const selected = await lab.run(
@@ -60,14 +60,14 @@ describe('a new kubeadm cluster', () => {
 
     it('survives a rolling restart under load', async () => {
       const before = await ofPods('.metadata.uid');
-      await expectNoLoss(hosts, () => lab.follow('deployment.md', 'Restart the pods'));
+      await expectNoLoss(hosts, () => lab.follow('operate/deployment.md', 'Restart the pods'));
       expect(new Set([...before, ...(await ofPods('.metadata.uid'))]).size).to.equal(6);
       expect(await restarts()).to.deep.equal(['0', '0', '0']);
       await expectData();
     });
 
     it('survives a lost volume under load, and gets a new voter', async () => {
-      await expectNoLoss(hosts, () => lab.follow('deployment.md', 'A pod lost its volume'));
+      await expectNoLoss(hosts, () => lab.follow('operate/deployment.md', 'A pod lost its volume'));
       expect(await lab.run('kubectl exec synod-3 -- synod member list --json')).to.include('"ids":[1,2,4]');
       await expectData();
     });

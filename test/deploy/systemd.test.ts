@@ -13,8 +13,8 @@ describe('three machines with systemd and without Node.js', () => {
   it('form a cluster when they are started in turn', async () => {
     await lab.bootMachines();
     await lab.run('small_disks');
-    await lab.follow('deployment.md', 'Deployment');
-    await lab.follow('deployment.md', 'systemd', [
+    await lab.follow('operate/deployment.md', 'Deployment');
+    await lab.follow('operate/deployment.md', 'systemd', [
       { command: /^(useradd|install|systemctl)/, on: allMachines },
       { command: 'config check', before: 'configure', on: allMachines },
     ]);
@@ -25,7 +25,7 @@ describe('three machines with systemd and without Node.js', () => {
   it('restart in turn under load, and lose nothing', () =>
     expectNoLoss(hosts, async () => {
       for (const machine of [...allMachines, ...allMachines, ...allMachines]) {
-        await lab.follow('deployment.md', 'Restart the replicas', [{ command: '', on: [machine] }]);
+        await lab.follow('operate/deployment.md', 'Restart the replicas', [{ command: '', on: [machine] }]);
         await lab.run(`request ${machine} /livez`);
         expect(await property(machine, 'NRestarts')).to.equal('0');
       }
@@ -65,11 +65,11 @@ describe('three machines with systemd and without Node.js', () => {
     await lab.run('configure && on 1 systemctl restart synod');
   });
 
-  const runbooks = commandsOf('docs/troubleshooting.md').filter(({ kind }) => kind === 'line');
+  const runbooks = commandsOf('docs/operate/troubleshooting.md').filter(({ kind }) => kind === 'line');
   for (const heading of new Set(runbooks.map(({ section }) => section)))
     it(`recover by the runbook "${heading}"`, () =>
       lab.follow(
-        'troubleshooting.md',
+        'operate/troubleshooting.md',
         heading,
         failures.filter(({ section }) => section === heading),
       ));

@@ -33,7 +33,7 @@ describe('the memory plan', () => {
   });
 
   it('has the peaks that the sizing page states', () => {
-    const page = readFileSync('docs/sizing.md', 'utf8');
+    const page = readFileSync('docs/operate/sizing.md', 'utf8');
     const shown = (bytes: number) => `${Math.round(bytes / mebibyte).toLocaleString('en')} MiB`;
     for (const [heap, memory] of [
       [256, 512],

@@ -17,7 +17,7 @@ export const mebibyte = 2 ** 20;
 export const heapBytes = 256 * mebibyte;
 export const containerBytes = 2 * heapBytes;
 
-/** Thresholds that the source does not export; see docs/limits.md and docs/internals/large-stores.md. */
+/** Thresholds that the source does not export; see docs/reference/limits.md and docs/internals/large-stores.md. */
 export const indexedKeyBytes = 1900;
 export const deferredDeletionKeys = 2048;
 const passwordLimitBytes = 72;

@@ -103,7 +103,7 @@ export function planOf(seed: number, { groups, isShort, features }: Choices): Pl
   };
 }
 
-/** What docs/sizing.md asks for: twice the heap, and the peak of the memory plan if all pools are full at once with shards. */
+/** What docs/operate/sizing.md asks for: twice the heap, and the peak of the memory plan if all pools are full at once with shards. */
 export function memoryLimitOf({ names, data }: Plan): number {
   if (!fillsPools(names) || data.units.length === 1) return containerBytes;
   return mebibyte * Math.round(new MemoryPlan(heapBytes, containerBytes).peakBytes / mebibyte);

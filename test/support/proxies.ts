@@ -24,7 +24,7 @@ export async function startProxy(
   const folders = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map(
     (kind) => `${kind}_temp_path ${directory};`,
   );
-  const configuration = readFileSync('docs/proxies.md', 'utf8')
+  const configuration = readFileSync('docs/develop/proxies.md', 'utf8')
     .split('```')
     .find((block) => block.startsWith(`${name}\n`))!
     .slice(name.length)

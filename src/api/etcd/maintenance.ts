@@ -178,7 +178,7 @@ export class MaintenanceApi {
   downgrade({ action }: DowngradeRequest): DowngradeResponse {
     if (action !== DowngradeAction.CANCEL)
       throw notOffered(
-        'the Synod API has only one version; see docs/upgrade.md for how replicas are upgraded',
+        'the Synod API has only one version; see docs/operate/upgrade.md for how replicas are upgraded',
       );
     return { header: this.#headers.current, version: apiVersion };
   }

@@ -41,7 +41,7 @@ export const groupDefinition = (): CommandGroup => ({
           'with --as: accept a cluster that is empty, or restored from a file of an earlier release',
         ),
       ],
-      notes: '\nFrom the first group on, revisions have gaps. See docs/shards.md for all limits.',
+      notes: '\nFrom the first group on, revisions have gaps. See docs/shards/shards.md for all limits.',
       example: 'synod group add 10.0.0.4:7101',
       load: async () => (await import('./groups.js')).addCommand,
     },

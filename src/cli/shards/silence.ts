@@ -9,7 +9,7 @@ const inquiryTimeoutMs = 300;
 /** What to do about a group that does not respond. Group 1 cannot be replaced. */
 export const silenceAdvice = (group: number): string =>
   group === 1
-    ? 'start its replicas, or if they are lost, see "Group 1 is lost" in docs/shard-recovery.md'
+    ? 'start its replicas, or if they are lost, see "Group 1 is lost" in docs/shards/shard-recovery.md'
     : `start its replicas, or if they are lost, restore a backup as a new cluster and run \`synod group add ENDPOINT --as ${group}\``;
 
 export const silenceText = (group: number): string =>

@@ -7,9 +7,9 @@ import { promisify } from 'node:util';
 import { hashToken } from '../../../src/api/access/policy.js';
 import { parsePolicy } from '../../../src/api/access/policy-document.js';
 
-describe('docs/security.md', () => {
+describe('docs/operate/security.md', () => {
   const codeBlock = async (language: string): Promise<string> => {
-    const page = await readFile('docs/security.md', 'utf8');
+    const page = await readFile('docs/operate/security.md', 'utf8');
     const text = page.slice(page.indexOf('\n## Access control\n'));
     return new RegExp(`\`\`\`${language}\\n([^]*?)\`\`\``).exec(text)?.[1] ?? '';
   };

@@ -14,7 +14,7 @@ import { runClient } from '../../support/run-client.js';
 import { EtcdClient, failure, put, range } from '../etcd/etcd-client.js';
 import { eventually, withGroups } from './three-groups.js';
 
-// These are the runbooks of docs/shard-recovery.md.
+// These are the runbooks of docs/shards/shard-recovery.md.
 
 async function synod(...words: string[]) {
   const { exitCode, stdout, stderr } = await (words.includes('--endpoints') ? runClient : runCommandLine)(

@@ -12,7 +12,7 @@ import { temporaryDirectory, type TemporaryDirectory } from '../../processes/tem
 import { hangLimitMs } from '../../support/run-settings.js';
 import { stopProcesses, TestProcess } from '../../support/process.js';
 
-const page = 'docs/backup-to-s3.md';
+const page = 'docs/operate/backup-to-s3.md';
 const credentials = { accessKey: 'synod', secretKey: 'a secret for this test' };
 
 /** Runs in a network namespace of its own, because the S3 server has many fixed ports: `make apps`. */

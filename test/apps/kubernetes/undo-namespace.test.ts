@@ -66,13 +66,13 @@ interface Item {
 
 /** The words of the two commands in the steps of the manual. */
 const [historyWords, undoWords] = [
-  ...readFileSync('docs/backup.md', 'utf8').matchAll(/\.\/synod (.*namespaces?.shop.*)/g),
+  ...readFileSync('docs/operate/backup.md', 'utf8').matchAll(/\.\/synod (.*namespaces?.shop.*)/g),
 ].map(([, line]) => line!.match(/'.*'|\S+/g)!);
 
 describe('a deleted namespace of Kubernetes', function () {
   this.timeout(600_000);
 
-  it('returns by the steps of docs/backup.md, and the controller manager leaves it unchanged for a minute', async () => {
+  it('returns by the steps of docs/operate/backup.md, and the controller manager leaves it unchanged for a minute', async () => {
     const cluster = await flaggedCluster([]);
     const archive = join(cluster.path, 'backups');
     const synod = (words: readonly string[], to = '') => {

@@ -16,7 +16,7 @@ describe('the archive of a release', () => {
 
   const onNewMachine = (...lines: string[]): string => runOnNewMachine(directory.path, tree, lines);
 
-  it('installs, serves and uninstalls as docs/install.md describes', () => {
+  it('installs, serves and uninstalls as docs/start/install.md describes', () => {
     const [start, ...calls] = guide('Try it');
     const output = onNewMachine(
       `cp "$tree.tar.gz" '${dirname(tree)}/SHA256SUMS' .`,

@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { linesIn } from '../../linux/docs/pages.js';
 import { hangLimitMs } from '../../support/run-settings.js';
 
-export const guide = (heading: string): string[] => linesIn('docs/install.md', heading);
+export const guide = (heading: string): string[] => linesIn('docs/start/install.md', heading);
 
 /** Starts a member in the background, and waits until it serves. Fails if it exits. */
 export const serving = (command: string): string =>

@@ -88,7 +88,7 @@ describe('the archive with a Node.js from NODE_DIR, built without Go', () => {
     expect(report.toString()).to.equal(`${name}.tar.gz: OK\n${otherArchive}: OK\n`);
   });
 
-  it("installs and serves as docs/install.md describes, and leaves the machine's etcdctl", () => {
+  it("installs and serves as docs/start/install.md describes, and leaves the machine's etcdctl", () => {
     const printed = onNewMachine(
       'echo own > /usr/local/bin/etcdctl',
       `cp "$tree.tar.gz" '${output}/SHA256SUMS' .`,

@@ -8,8 +8,12 @@ import { ruleFor, runSteps, stepsOf } from './rule.js';
 import { continuations, rules } from './rules.js';
 
 /** These pages run test suites and benchmarks, so the short form checks only the names in their commands. */
-const developerPages = ['docs/internals/testing.md', 'docs/performance.md', 'docs/internals/simulation.md'];
-const firstSteps = ['README.md', 'docs/tutorial.md'];
+const developerPages = [
+  'docs/internals/testing.md',
+  'docs/reference/performance.md',
+  'docs/internals/simulation.md',
+];
+const firstSteps = ['README.md', 'docs/start/tutorial.md'];
 
 describe('the commands in the documentation', () => {
   it('name only subcommands, flags, targets and files that exist', () => {

@@ -5,7 +5,7 @@ import { commandsOf } from './pages.js';
 import { runSteps, stepsOf, type Rule } from './rule.js';
 import { quoted } from './sandbox.js';
 
-const guide = 'docs/moving-from-etcd.md';
+const guide = 'docs/from-etcd/moving-from-etcd.md';
 /** commands.test.ts runs this section. */
 const otherWay = 'With etcd stopped';
 const all = [1, 2, 3];

@@ -21,29 +21,31 @@ const shortBench: Rule = {
  * of a page share one shell, which begins without a cluster. A command that needs more gets a rule here: see `Rule`.
  */
 export const rules: Readonly<Record<string, readonly Rule[]>> = {
-  'docs/shards.md': [
+  'docs/shards/shards.md': [
     { command: 'dev --groups', ready },
     { command: /^kubectl/, notRun: 'test/apps/kubernetes applies the manifests' },
     { command: 'shard where', prints: /^3$/m },
     { command: 'get acme', prints: /^gold$/m },
   ],
-  'docs/backup-to-s3.md': [{ command: '', notRun: 'test/apps/bucket follows this page' }],
-  'docs/shard-recovery.md': [{ command: '', notRun: 'test/api/shards/restore.real follows these runbooks' }],
+  'docs/operate/backup-to-s3.md': [{ command: '', notRun: 'test/apps/bucket follows this page' }],
+  'docs/shards/shard-recovery.md': [
+    { command: '', notRun: 'test/api/shards/restore.real follows these runbooks' },
+  ],
   'README.md': [
     { command: '--engine paxos', ready },
     { command: 'make run', ready },
-    { command: /8101/, notRun: 'docs/shards.md has the same commands' },
+    { command: /8101/, notRun: 'docs/shards/shards.md has the same commands' },
     { command: 'KVService/Get', prints: /"value": "hello"/ },
     { command: 'get greeting', prints: /^hello$/m },
     { command: 'check --duration', ...shortCheck },
     { command: 'sim --engine omnipaxos', replace: { '100': '1' } },
     { command: 'make test', notRun: 'CI runs it' },
     { command: './synod top', append: '--count 1' },
-    { command: 'backups', notRun: 'docs/backup.md has the same commands' },
+    { command: 'backups', notRun: 'docs/operate/backup.md has the same commands' },
   ],
-  'docs/quotas.md': [{ command: 'quota list', prints: /of 500000/ }],
-  'docs/space-and-traffic.md': [{ command: './synod top', append: '--count 1', prints: /WRITES/ }],
-  'docs/backup.md': [
+  'docs/operate/quotas.md': [{ command: 'quota list', prints: /of 500000/ }],
+  'docs/operate/space-and-traffic.md': [{ command: './synod top', append: '--count 1', prints: /WRITES/ }],
+  'docs/operate/backup.md': [
     { command: 'synod serve', replace: backups, ready: listening, after: 'serving 7701' },
     { command: 'snapshot save', before: `synod put color red ${example}` },
     { command: 'synod dev', ready, after: 'etcdctl --endpoints 127.0.0.1:7501 get color | grep -x red' },
@@ -73,7 +75,7 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
     { command: 'backup list', replace: backups, prints: /^FROM/m },
     { command: '--at ', replace: { ...backups, "'10m ago'": '"$t"' }, prints: /^keys +2$/m },
   ],
-  'docs/tutorial.md': tutorial,
+  'docs/start/tutorial.md': tutorial,
   'docs/reference/migration.md': [
     {
       command: 'new.synod',
@@ -83,7 +85,7 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
     },
     { command: 'synod migrate', append: '<<< ""', prints: /^keys +1$/m },
   ],
-  'docs/moving-from-etcd.md': [
+  'docs/from-etcd/moving-from-etcd.md': [
     {
       command: /admin\.token|--relay-listen|--connections|systemctl|migrate-back/,
       notRun: 'move.test.ts runs it beside etcd',
@@ -95,9 +97,9 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
       after: 'serving 2379 && etcdctl get app/a | grep -x b',
     },
   ],
-  'docs/sizing.md': [{ command: 'max-old-space-size', prints: /^8\d{3}$/m }],
-  'docs/checking-linearizability.md': [{ command: 'check --duration', ...shortCheck }],
-  'docs/clients.md': [
+  'docs/operate/sizing.md': [{ command: 'max-old-space-size', prints: /^8\d{3}$/m }],
+  'docs/operate/checking-linearizability.md': [{ command: 'check --duration', ...shortCheck }],
+  'docs/develop/clients.md': [
     { command: 'synod shell', mention: true, append: '<<< "get greeting"', prints: /hello/ },
     { command: 'retry.mjs', prints: /stored: one;$/m },
   ],
@@ -106,36 +108,36 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
     { command: 'make run', ready },
     { command: 'paxos-library.mjs', prints: /^peer 3: slot 0 is decided/m },
   ],
-  'docs/deployment.md': inLab,
-  'docs/kubernetes.md': inLab,
-  'docs/kubernetes-snapshot.md': inLab,
-  'docs/members.md': [
+  'docs/operate/deployment.md': inLab,
+  'docs/from-etcd/kubernetes.md': inLab,
+  'docs/from-etcd/kubernetes-snapshot.md': inLab,
+  'docs/operate/members.md': [
     { command: 'kill', replace: { PID: '$(pid_at 7103)' } },
     { command: 'serve --join', ready: listening, after: 'serving 7101 7102 7104' },
   ],
-  'docs/install.md': [{ command: '', notRun: 'it needs the release; test/apps/release follows it' }],
-  'docs/gateway.md': [{ command: 'kv/range', prints: /"value":"aGVsbG8="/ }],
-  'docs/etcd-api.md': [
+  'docs/start/install.md': [{ command: '', notRun: 'it needs the release; test/apps/release follows it' }],
+  'docs/develop/gateway.md': [{ command: 'kv/range', prints: /"value":"aGVsbG8="/ }],
+  'docs/develop/etcd-api.md': [
     { command: '--prefix gree', prints: /^hello$/m },
     {
       command: 'user add root',
       before: 'synod serve --id 1 --peers 1=127.0.0.1:2479 & serving 2379',
     },
   ],
-  'docs/troubleshooting.md': inLab,
-  'docs/performance.md': [
+  'docs/operate/troubleshooting.md': inLab,
+  'docs/reference/performance.md': [
     { command: 'ARGS=--help', append: '--dry-run | grep versus-etcd.js | sh', prints: /^Usage/m },
     { ...shortBench, command: '../earlier', before: 'ln -s "$PWD" ../earlier' },
     {
       ...shortBench,
       command: '--page docs',
-      before: 'mkdir -p docs && cp "$clone/docs/performance.md" docs',
+      before: 'mkdir -p docs/reference && cp "$clone/docs/reference/performance.md" docs/reference',
     },
     shortBench,
     { command: 'start.js', append: '--keys 1000 --rounds 1' },
     { command: 'apply.js', ready: /\d.*\n/ },
   ],
-  'docs/security.md': [
+  'docs/operate/security.md': [
     { command: 'dev --tls', mention: true, ready, after: 'clean_up' },
     { command: 'certs tls', before: 'machines', after: 'cp tls/* .' },
     { command: 'synod serve', on: all, replace: { '--id 1': '--id $MACHINE' }, ready: listening },
@@ -171,20 +173,20 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
 /** Pages that continue in the shell of another page, and use its cluster. */
 export const continuations: Readonly<Record<string, readonly string[]>> = {
   'README.md': [
-    'docs/space-and-traffic.md',
-    'docs/quotas.md',
-    'docs/checking-linearizability.md',
-    'docs/monitoring.md',
-    'docs/etcd-api.md',
-    'docs/gateway.md',
-    'docs/clients.md',
+    'docs/operate/space-and-traffic.md',
+    'docs/operate/quotas.md',
+    'docs/operate/checking-linearizability.md',
+    'docs/operate/monitoring.md',
+    'docs/develop/etcd-api.md',
+    'docs/develop/gateway.md',
+    'docs/develop/clients.md',
     'docs/reference/clerk.md',
   ],
-  'docs/tutorial.md': [
+  'docs/start/tutorial.md': [
     'docs/reference/migration.md',
-    'docs/moving-from-etcd.md',
-    'docs/upgrade.md',
-    'docs/sizing.md',
-    'docs/members.md',
+    'docs/from-etcd/moving-from-etcd.md',
+    'docs/operate/upgrade.md',
+    'docs/operate/sizing.md',
+    'docs/operate/members.md',
   ],
 };

@@ -3,7 +3,7 @@ import type { Rule } from './rule.js';
 const untilShown = true;
 const watched = (line: string) => `eventually 'grep -P "^${line}$" changes'`;
 
-/** Follows docs/tutorial.md. The file `changes` is the third terminal, in which the watch runs. */
+/** Follows docs/start/tutorial.md. The file `changes` is the third terminal, in which the watch runs. */
 export const tutorial: readonly Rule[] = [
   { command: 'make run', ready: /^ready: /m },
   { command: /^\.\/synod (get|list)|^etcdctl/, untilShown },

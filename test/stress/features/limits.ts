@@ -1,4 +1,4 @@
-/** Approaches the limits of docs/limits.md that count things other than keys, one after the other. */
+/** Approaches the limits of docs/reference/limits.md that count things other than keys, one after the other. */
 import { AuthService, KVService, LeaseService, WatchService } from '../../../gen/etcdserverpb/rpc.js';
 import { KVServiceService } from '../../../gen/synod/kv/v1/kv.js';
 import { callBytes } from '../../../src/grpc-server/stream.js';
