@@ -1,7 +1,7 @@
 /**
  * The sizes of all pools, queues and caches of a replica. Each has its own instance, so that a full one blocks no other, and neither
  * applying nor peers with their own address wait for memory that clients hold. They can all be full at once, so they shrink until their
- * peak fits into the machine or container, as far as their floors allow. The floors fit into 512 MiB. docs/operate/sizing.md states the results.
+ * peak fits into the machine or container, as far as their floors allow. The floors fit into 512 MiB. docs/reference/resources.md states the results.
  *
  * These sizes are local, and never decide the result of a command (R14, R25). Each pool admits a single request of any valid size.
  *

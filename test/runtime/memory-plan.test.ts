@@ -32,8 +32,8 @@ describe('the memory plan', () => {
     }
   });
 
-  it('has the peaks that the sizing page states', () => {
-    const page = readFileSync('docs/operate/sizing.md', 'utf8');
+  it('has the peaks that the reference states', () => {
+    const page = readFileSync('docs/reference/resources.md', 'utf8');
     const shown = (bytes: number) => `${Math.round(bytes / mebibyte).toLocaleString('en')} MiB`;
     for (const [heap, memory] of [
       [256, 512],

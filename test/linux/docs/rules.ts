@@ -142,6 +142,8 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
     { command: 'certs tls', before: 'machines', after: 'cp tls/* .' },
     { command: 'synod serve', on: all, replace: { '--id 1': '--id $MACHINE' }, ready: listening },
     { command: 'get greeting', before: 'healthy 1', exitCode: 1, after: 'clean_up' },
+  ],
+  'docs/reference/security.md': [
     { command: 'make fuzz', append: isExhaustive ? 'COUNT=50' : 'COUNT=50 ENGINE=omnipaxos' },
   ],
   'docs/internals/simulation.md': [shortSim, { command: 'sim --totals', mention: true }],
