@@ -6,7 +6,7 @@ import { Lab } from './lab.js';
 
 describe("kubeadm's control plane", () => {
   const lab = new Lab();
-  const follow = (heading: string) => lab.follow('from-etcd/kubernetes-snapshot.md', heading);
+  const follow = (heading: string) => lab.follow('reference/kubeadm-snapshot.md', heading);
   const runsOnSynod = async () => /^synod_/m.test(await lab.run('curl -fsS 127.0.0.1:2381/metrics'));
   const secrets = () => lab.run('kubectl get secrets --output yaml');
   const containers = () => lab.run('kubectl get pods --output jsonpath={..containerID}');
@@ -23,7 +23,7 @@ describe("kubeadm's control plane", () => {
     await lab.run(
       `echo ${quoted(edit)} > /root/edit.sed && export KUBE_EDITOR='sed -i -E -f /root/edit.sed'`,
     );
-    await follow('6. Record the image');
+    await lab.follow('from-etcd/kubernetes.md', 'Record the image');
   }
 
   async function move(replacement: string, edit: string): Promise<void> {

@@ -77,7 +77,7 @@ function draw(random: Random): { readonly user: string; readonly request: Step }
     step(auth.roleList, {}),
   ];
   const using = [
-    // etcd takes the empty name for that of an anonymous client; see docs/develop/etcd-api.md.
+    // etcd takes the empty name for that of an anonymous client; see docs/reference/etcd-differences.md.
     step(auth.userGet, { name: name || 'absent' }),
     step(auth.roleGet, { role }),
     step(kv.range, range(key, pick(['', 'z', '\0']))),

@@ -10,7 +10,7 @@ import { compareNumber, put, puts, range, reads, removes, txn } from '../api/etc
 import { operationsOf, type Call } from './calls.js';
 import { valuesOf, type KnownState } from './requests.js';
 
-/** A kind of call to which Synod responds differently. docs/develop/etcd-api.md lists the same ones. */
+/** A kind of call to which Synod responds differently. docs/reference/etcd-differences.md lists the same ones. */
 export interface KnownDifference {
   readonly name: string;
   /** Whether a call is of this kind. The random test does not send it. */

@@ -6,8 +6,6 @@ import { runSteps, stepsOf, type Rule } from './rule.js';
 import { quoted } from './sandbox.js';
 
 const guide = 'docs/from-etcd/moving-from-etcd.md';
-/** commands.test.ts runs this section. */
-const otherWay = 'With etcd stopped';
 const all = [1, 2, 3];
 
 function connectionsFile(): string {
@@ -63,7 +61,7 @@ const rulesFor = (etcd: string, restorer: string, fenceFlags: string): Rule[] =>
 ];
 
 describe('the recommended way of the guide', () => {
-  const commands = commandsOf(guide).filter(({ section }) => section !== otherWay);
+  const commands = commandsOf(guide);
 
   it("moves three members of Debian's etcd with TLS and users, and back, with the flag for that version", () =>
     runSteps(stepsOf(commands, rulesFor('/usr/bin/etcd', '/usr/bin/etcdctl', '--accept-auth-risk'))));

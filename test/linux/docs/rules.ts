@@ -34,14 +34,11 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
   'README.md': [
     { command: '--engine paxos', ready },
     { command: 'make run', ready },
-    { command: /8101/, notRun: 'docs/shards/shards.md has the same commands' },
     { command: 'KVService/Get', prints: /"value": "hello"/ },
     { command: 'get greeting', prints: /^hello$/m },
     { command: 'check --duration', ...shortCheck },
     { command: 'sim --engine omnipaxos', replace: { '100': '1' } },
     { command: 'make test', notRun: 'CI runs it' },
-    { command: './synod top', append: '--count 1' },
-    { command: 'backups', notRun: 'docs/operate/backup.md has the same commands' },
   ],
   'docs/operate/quotas.md': [{ command: 'quota list', prints: /of 500000/ }],
   'docs/operate/space-and-traffic.md': [{ command: './synod top', append: '--count 1', prints: /WRITES/ }],
@@ -84,17 +81,17 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
       ready: listening,
     },
     { command: 'synod migrate', append: '<<< ""', prints: /^keys +1$/m },
-  ],
-  'docs/from-etcd/moving-from-etcd.md': [
-    {
-      command: /admin\.token|--relay-listen|--connections|systemctl|migrate-back/,
-      notRun: 'move.test.ts runs it beside etcd',
-    },
     { command: 'save etcd.db', after: 'kill $(pid_at 2379); wait $old; true' },
     {
       command: 'etcd --data-dir restored',
       ready: listening,
       after: 'serving 2379 && etcdctl get app/a | grep -x b',
+    },
+  ],
+  'docs/from-etcd/moving-from-etcd.md': [
+    {
+      command: /admin\.token|--relay-listen|--connections|systemctl|migrate-back/,
+      notRun: 'move.test.ts runs it beside etcd',
     },
   ],
   'docs/operate/sizing.md': [{ command: 'max-old-space-size', prints: /^8\d{3}$/m }],
@@ -110,7 +107,7 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
   ],
   'docs/operate/deployment.md': inLab,
   'docs/from-etcd/kubernetes.md': inLab,
-  'docs/from-etcd/kubernetes-snapshot.md': inLab,
+  'docs/reference/kubeadm-snapshot.md': inLab,
   'docs/operate/members.md': [
     { command: 'kill', replace: { PID: '$(pid_at 7103)' } },
     { command: 'serve --join', ready: listening, after: 'serving 7101 7102 7104' },
