@@ -3,15 +3,14 @@ import { isExhaustive } from '../../support/run-settings.js';
 import { visitAllStates } from './vote-model.js';
 
 describe('the model of decisions by followers', () => {
-  // Two ballots with two slots have 4.9 million states, which take ten minutes.
   it('is safe in every state of two ballots', () => {
     expect(visitAllStates({ slots: 1, ballots: 2 })).to.be.above(10_000);
   });
 
   if (isExhaustive)
-    it('is safe in every state of two slots', () => {
-      expect(visitAllStates({ slots: 2, ballots: 1 })).to.be.above(10_000);
-    });
+    it('is safe in every state of two ballots and two slots', () => {
+      expect(visitAllStates({ slots: 2, ballots: 2 })).to.be.above(1_000_000);
+    }).timeout(20 * 60_000);
 
   for (const [mistake, ballots, violation] of [
     ['report before the sync', 1, 'no durable majority'],

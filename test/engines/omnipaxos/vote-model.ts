@@ -184,18 +184,51 @@ function check({ read, chosen, leaders }: State): void {
     throw new Error('a decision has no durable majority');
 }
 
+/** No step changes a log, so the copy can share the logs. */
+const copyOf = ({ replicas, leaders, chosen, read }: State): State => ({
+  replicas: replicas.map((replica) => ({ ...replica })),
+  leaders: leaders.map((leader) => ({ ...leader, votes: [...leader.votes], reports: [...leader.reports] })),
+  chosen,
+  read: read && { ...read, reports: [...read.reports] },
+});
+
+/** Identifies a state in a few dozen bytes, so that millions of them fit into memory. */
+function keyOf({ replicas, leaders, chosen, read }: State): string {
+  const codes = [leaders.length, codeOf(chosen)];
+  for (const { promised, memory, disk, isDamaged, decided } of replicas) {
+    codes.push(promised, Number(isDamaged), decided);
+    codes.push(memory.ballot + 1, codeOf(memory.entries), disk.ballot + 1, codeOf(disk.entries));
+  }
+  for (const { isActive, entries, adopted, votes, reports } of leaders)
+    codes.push(Number(isActive), codeOf(entries), adopted, ...votes, ...reports);
+  if (read) codes.push(read.ballot, read.needed, read.index, Number(read.isConfirmed), ...read.reports);
+  return String.fromCodePoint(...codes);
+}
+
+/** The entries as binary digits after a leading 1. */
+function codeOf(entries: string): number {
+  let code = 1;
+  for (const entry of entries) code = 2 * code + (entry === '1' ? 1 : 0);
+  return code;
+}
+
+function* successorsOf(state: State, model: Model): Generator<State> {
+  for (const step of stepsOf(state, model)) {
+    const next = copyOf(state);
+    step(next);
+    check(next);
+    yield next;
+  }
+}
+
 /** Returns the number of states. @throws Error at a violation */
 export function visitAllStates(model: Model): number {
   const empty = { ballot: 0, entries: '' };
   const replicas = ids.map(() => ({ promised: 0, memory: empty, disk: empty, isDamaged: false, decided: 0 }));
-  const seen = new Set([JSON.stringify({ replicas, leaders: [newLeader('')], chosen: '' })]);
-  for (const text of seen) {
-    for (const step of stepsOf(JSON.parse(text) as State, model)) {
-      const next = JSON.parse(text) as State;
-      step(next);
-      check(next);
-      seen.add(JSON.stringify(next));
-    }
-  }
+  let states: State[] = [{ replicas, leaders: [newLeader('')], chosen: '', read: undefined }];
+  const seen = new Set(states.map(keyOf));
+  const isNew = (state: State) => seen.size < seen.add(keyOf(state)).size;
+  // Breadth first, so the violation is one that the fewest steps reach.
+  while (states.length > 0) states = states.flatMap((state) => [...successorsOf(state, model)].filter(isNew));
   return seen.size;
 }
