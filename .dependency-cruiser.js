@@ -221,7 +221,8 @@ export default {
       from: { path: deterministic, pathNot: [...adapters, '^src/sim/network/'] },
       to: {
         path: '^src/(nodejs|rpc)/|node_modules/@grpc',
-        pathNot: '^src/rpc/(call-error|describe-error|address|decoding|metadata|slow-link)\\.ts$',
+        pathNot:
+          '^src/rpc/(call-error|describe-error|address|decoding|metadata|slow-link|certificate-name)\\.ts$',
         dependencyTypesNot: ['type-only'],
       },
     },

@@ -1,3 +1,4 @@
+import type { BatchTime } from '../replicated-log/batch.js';
 import type { Result } from '../state/operation.js';
 import type { Ballot } from '../replicated-log/ballot.js';
 import type { ReplicaId, Slot } from '../replicated-log/ids.js';
@@ -114,6 +115,7 @@ export interface EngineOptions<Link, Recovered> {
   /** False if `trace` discards all events, so that the engine need not describe them. */
   readonly isTraced?: boolean;
   readonly observer?: LogObserver | undefined;
+  readonly batchTime?: BatchTime | undefined;
   /** For tests: smaller slices of applying. */
   readonly sliceLimits?: SliceLimits | undefined;
   /** Called after an invariant violation, a journal failure or a failed apply. The engine is closed then. */

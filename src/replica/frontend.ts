@@ -253,25 +253,26 @@ export class KeyValueFrontend implements Frontend {
           signal,
         );
       case 'close-session':
-      case 'set-alarm':
       case 'log-in':
-      case 'import':
         return this.#log.propose(encodeCommand(proposal), signal, outcomeWaitMs);
+      case 'set-alarm':
+      case 'import':
+        return this.#log.propose(encodeCommand(proposal), signal, outcomeWaitMs, undefined, proposal.caller);
       case 'renew-lease':
         return this.#renewLease(proposal.id, proposal.fence, signal);
     }
   }
 
   #write(
-    { write: anonymous, session, requestId }: Write,
+    { write: anonymous, session, requestId, caller }: Write,
     signal: CancelSignal,
     outcomeWaitMs: number,
   ): Promise<Result> {
     const write = requestId === undefined ? anonymous : this.#named(anonymous, requestId);
-    if (session === undefined) return this.#serverSession.write(write, signal, outcomeWaitMs);
+    if (session === undefined) return this.#serverSession.write(write, signal, outcomeWaitMs, caller);
     const outside = sessionProblem(session, this.#options.parameters.sequenceWindow);
     if (outside !== undefined) throw invalidArgument('SEQUENCE_OUTSIDE_WINDOW', outside);
-    return this.#log.propose(encodeWriteCommand(write, session), signal, outcomeWaitMs);
+    return this.#log.propose(encodeWriteCommand(write, session), signal, outcomeWaitMs, undefined, caller);
   }
 
   /** @throws CallError if copies of the write would run */

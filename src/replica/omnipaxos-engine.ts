@@ -74,6 +74,7 @@ function open(options: EngineOptions<OmnipaxosLink, RecoveredOmnipaxos>): Omnipa
     trace,
     observer: options.observer,
     sliceLimits: options.sliceLimits,
+    batchTime: options.batchTime,
   });
   return {
     peer,

@@ -64,6 +64,7 @@ function open(options: EngineOptions<PaxosLink, RecoveredPaxos>): PaxosEngine {
     trace,
     observer: options.observer,
     sliceLimits: options.sliceLimits,
+    batchTime: options.batchTime,
   });
   return {
     peer,

@@ -90,6 +90,8 @@ export interface ReplicaSettings {
   /** Time without heartbeats after which a new leader is elected; ignored by engines without a leader. */
   readonly electionTimeoutMs: number;
   readonly clock: Clock;
+  /** Only for the trail. Without it, the batches of this replica name no authors. */
+  readonly unixTimeMs?: () => number;
   readonly random: Random;
   readonly logger: Logger;
   readonly observer?: LogObserver | undefined;

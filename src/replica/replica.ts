@@ -155,6 +155,7 @@ export class Replica<Opened extends Engine = Engine> {
           statelessLogBytes: maxOverrun * options.logLimits.bytes,
           observer: options.observer,
           sliceLimits: options.sliceLimits,
+          batchTime: () => (state.version.namesAuthors ? options.unixTimeMs?.() : undefined),
           ...hooks,
         }),
       registry,

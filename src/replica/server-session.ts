@@ -1,3 +1,4 @@
+import type { Caller } from '../replicated-log/authors-wire.js';
 import { LogError } from '../replicated-log/errors.js';
 import type { ReplicatedLog, Stamp } from '../replicated-log/replicated-log.js';
 import { CallError } from '../rpc/call-error.js';
@@ -64,7 +65,12 @@ export class ServerSession {
    * @param outcomeWaitMs see `ReplicatedLog.propose`
    * @throws LogError, CallError
    */
-  async write(write: SessionlessWrite, signal: CancelSignal, outcomeWaitMs = 0): Promise<Result> {
+  async write(
+    write: SessionlessWrite,
+    signal: CancelSignal,
+    outcomeWaitMs = 0,
+    caller?: Caller,
+  ): Promise<Result> {
     for (;;) {
       const session = this.#session.opened ?? (await this.#opened(write, signal));
       const { window } = session;
@@ -80,7 +86,13 @@ export class ServerSession {
         withBatchSession(command, sessionFor(session, (sequence = window.takeOrAbandon())));
       let result: Result;
       try {
-        result = await this.#log.propose(command, signal, outcomeWaitMs, sharesSequence ? stamp : undefined);
+        result = await this.#log.propose(
+          command,
+          signal,
+          outcomeWaitMs,
+          sharesSequence ? stamp : undefined,
+          caller,
+        );
       } catch (error) {
         throw write.requestId === undefined ? sessionlessWriteError(error) : error;
       } finally {

@@ -1,3 +1,4 @@
+import type { Caller } from '../replicated-log/authors-wire.js';
 import type { CancelSignal } from '../runtime/cancellation.js';
 import type { Listeners } from '../runtime/events.js';
 import type { MemoryPlan } from '../runtime/memory-plan.js';
@@ -48,12 +49,12 @@ export type Proposal =
       readonly requestId: string | undefined;
       /** What `write` encodes, for the estimate of its cost. Absent for a text. */
       readonly operation?: SessionOperation | undefined;
+      readonly caller?: Caller | undefined;
     }
   /** `fence` is that of the state against which the client was checked (R23). */
   | { readonly kind: 'renew-lease'; readonly id: LeaseId; readonly fence: number }
-  | SetAlarm
+  | ((SetAlarm | ImportStep) & { readonly caller?: Caller | undefined })
   | Login
-  | ImportStep
   | SessionRequest;
 
 /** Executes the requests of clients. All methods reject with `CallError`. */

@@ -6,8 +6,10 @@ import { decodeBatch } from './wire.js';
 /** Checks the value of a slot. @throws Error if it cannot be applied */
 export type CheckValue = (value: Uint8Array) => void;
 
-/** @throws Error if the commands have more bytes than a replica puts into one batch */
-export function checkBatchSize({ number, commands }: Batch): void {
+/** @throws Error if a batch has more bytes than a replica puts into one */
+export function checkBatchSize({ number, commands, authors }: Batch): void {
+  if (authors !== undefined && authors.length > limits.authorsBytes)
+    throw new Error(`batch ${number} has ${authors.length} bytes of authors`);
   const bytes = commands.reduce((sum, command) => sum + command.length, 0);
   if (bytes > (commands.length === 1 ? limits.commandBytes : limits.batchBytes)) {
     throw new Error(`batch ${number} has ${bytes} bytes of commands`);

@@ -1,3 +1,4 @@
+import { encodeAuthors, type Caller } from './authors-wire.js';
 import type { Incarnation, ReplicaId } from './ids.js';
 import type { PeerRegistry } from './peer-registry.js';
 
@@ -10,7 +11,15 @@ export interface Batch {
   readonly incarnation: Incarnation;
   readonly number: number;
   readonly commands: readonly Uint8Array[];
+  /** The result of `encodeAuthors`. */
+  readonly authors?: Uint8Array;
 }
+
+/** Who has proposed a batch, and for whom. */
+export type BatchSource = Pick<Batch, 'origin' | 'authors'>;
+
+/** Returns the Unix time for a new batch, or undefined while batches name no authors. */
+export type BatchTime = () => number | undefined;
 
 export const sameIdentity = (left: Batch, right: Batch): boolean =>
   left.origin === right.origin && left.incarnation === right.incarnation && left.number === right.number;
@@ -30,15 +39,25 @@ export class BatchFactory {
   readonly #registry: Pick<PeerRegistry, 'me' | 'incarnation'>;
   #lastNumber: number;
 
-  constructor(registry: Pick<PeerRegistry, 'me' | 'incarnation' | 'bootCounter'>) {
+  constructor(
+    registry: Pick<PeerRegistry, 'me' | 'incarnation' | 'bootCounter'>,
+    private readonly timeMs?: BatchTime,
+  ) {
     this.#registry = registry;
     // A batch of an earlier start may still be decided.
     this.#lastNumber = firstNumber(registry);
   }
 
-  create(commands: readonly Uint8Array[]): Batch {
+  create(
+    proposals: readonly { readonly command: Uint8Array; readonly caller?: Caller | undefined }[],
+  ): Batch {
     this.#lastNumber += 1;
     const { me, incarnation } = this.#registry;
-    return { origin: me, incarnation, number: this.#lastNumber, commands };
+    const commands = proposals.map(({ command }) => command);
+    const number = this.#lastNumber;
+    const timeMs = commands.length === 0 ? undefined : this.timeMs?.();
+    if (timeMs === undefined) return { origin: me, incarnation, number, commands };
+    const authors = encodeAuthors({ timeMs, callers: proposals.map(({ caller }) => caller) });
+    return { origin: me, incarnation, number, commands, authors };
   }
 }

@@ -6,6 +6,8 @@ export const limits = {
   batchBytes: 1024 * 1024,
   /** Commands of a batch. They are applied and answered in one turn of the event loop, which must not delay heartbeats. */
   batchCommands: 512,
+  /** The authors of a batch. There is room for a caller with the longest names for each command. */
+  authorsBytes: 320 * 1024,
   /** Commands of one replica that wait for a batch. */
   queueBytes: 64 * 1024 * 1024,
   /** A message with a single command may exceed it. */

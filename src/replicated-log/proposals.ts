@@ -1,5 +1,6 @@
 import type { CancelSignal } from '../runtime/cancellation.js';
 import { InFlightMap } from '../runtime/in-flight-map.js';
+import type { Caller } from './authors-wire.js';
 import type { Batch } from './batch.js';
 import { LogError, type LogFailure } from './errors.js';
 import type { Slot } from './ids.js';
@@ -14,6 +15,7 @@ const stampLimitBytes = 64;
 export interface Proposal<Result> {
   command: Uint8Array;
   readonly stamp: Stamp | undefined;
+  readonly caller?: Caller | undefined;
   isQueued: boolean;
   observer: CommandObserver | undefined;
   /** See `ReplicatedLog.propose`; 0 once the proposal is settled. */
@@ -120,6 +122,7 @@ export function submit<Result>(
   onAnswer: () => void,
   outcomeWaitMs = 0,
   stamp?: Stamp,
+  caller?: Caller,
 ): Promise<Result> {
   return new Promise((resolve, reject) => {
     if (signal.aborted) throw new LogError({ kind: 'cancelled' });
@@ -132,6 +135,7 @@ export function submit<Result>(
     const proposal: Proposal<Result> = {
       command,
       stamp,
+      caller,
       isQueued: true,
       observer: undefined,
       outcomeWaitMs,

@@ -1,4 +1,5 @@
 import type { CancelSignal } from '../runtime/cancellation.js';
+import type { Caller } from './authors-wire.js';
 import type { ReplicaId, Slot } from './ids.js';
 
 /** Slots are undefined while the log is empty. */
@@ -41,9 +42,16 @@ export interface ReplicatedLog<Result> {
    * command may still execute.
    * @param outcomeWaitMs how long a command that was sent to a leader waits for its outcome if that leader is lost. By default it waits
    * only for an election, which suits a caller that can retry at another replica
+   * @param caller default: this replica
    * @throws LogError
    */
-  propose(command: Uint8Array, signal: CancelSignal, outcomeWaitMs?: number, stamp?: Stamp): Promise<Result>;
+  propose(
+    command: Uint8Array,
+    signal: CancelSignal,
+    outcomeWaitMs?: number,
+    stamp?: Stamp,
+    caller?: Caller,
+  ): Promise<Result>;
   /** The highest slot that this replica has voted for or knows decided. `Hello` reports it to peers. */
   readonly lastSlot: Slot | undefined;
   /** The highest applied slot. */

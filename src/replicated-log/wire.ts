@@ -1,5 +1,5 @@
 import type { Ballot as BallotMessage } from '../../gen/synod/log/v1/ballot.js';
-import { Batch as BatchMessage } from '../../gen/synod/log/v1/batch.js';
+import { Authors as AuthorsMessage, Batch as BatchMessage } from '../../gen/synod/log/v1/batch.js';
 import type { Header as HeaderMessage } from '../../gen/synod/peer/v1/header.js';
 import type { SnapshotChunk as ChunkMessage } from '../../gen/synod/peer/v1/peer.js';
 import { Reader, tagsOf, Writer } from '../runtime/protobuf.js';
@@ -10,31 +10,54 @@ import { incarnation, replicaId, type Slot } from './ids.js';
 import { limits } from './limits.js';
 import type { SnapshotChunk } from './snapshot-chunks.js';
 
-const batchTags = tagsOf('synod.log.v1.Batch', { origin: 1, incarnation: 2, number: 3, commands: 4 });
+const batchTags = tagsOf('synod.log.v1.Batch', {
+  origin: 1,
+  incarnation: 2,
+  number: 3,
+  commands: 4,
+  authors: 5,
+});
 
 export const encodeBatch: (batch: Batch) => Uint8Array = Writer.encoder(
   (writer, batch) => {
     writer.number(batchTags.origin, batch.origin).text(batchTags.incarnation, batch.incarnation);
     writer.number(batchTags.number, batch.number);
     for (const command of batch.commands) writer.bytes(batchTags.commands, command);
+    if (batch.authors !== undefined) writer.bytes(batchTags.authors, batch.authors);
   },
   { isKept: true },
 );
 
+type BatchFields = Omit<BatchMessage, 'authors'> & { readonly authors: Uint8Array | undefined };
+
 /** Decodes a batch without copies if its fields are those of `encodeBatch`, in the same order. */
-function readBatch(bytes: Uint8Array): BatchMessage | undefined {
+function readBatch(bytes: Uint8Array): BatchFields | undefined {
   const reader = new Reader(bytes);
   const origin = reader.number(batchTags.origin);
   const incarnation = reader.text(batchTags.incarnation);
   const number = reader.number(batchTags.number);
   const commands: Buffer[] = [];
   while (reader.isNext(batchTags.commands)) commands.push(reader.bytes(batchTags.commands));
-  return reader.complete({ origin, incarnation, number, commands });
+  const authors = reader.optionalBytes(batchTags.authors);
+  return reader.complete({ origin, incarnation, number, commands, authors });
+}
+
+function readUnusualBatch(bytes: Uint8Array): BatchFields {
+  const { authors, ...fields } = BatchMessage.decode(bytes);
+  return { ...fields, authors: authors && AuthorsMessage.encode(authors).finish() };
 }
 
 /** The commands may be views of `bytes`. @throws Error if the bytes are not a batch */
 export function decodeBatch(bytes: Uint8Array): Batch {
-  const { origin, incarnation: name, number, commands } = readBatch(bytes) ?? BatchMessage.decode(bytes);
+  const {
+    origin,
+    incarnation: name,
+    number,
+    commands,
+    authors,
+  } = readBatch(bytes) ?? readUnusualBatch(bytes);
+  if (authors !== undefined)
+    return { origin: replicaId(origin), incarnation: incarnation(name), number, commands, authors };
   return { origin: replicaId(origin), incarnation: incarnation(name), number, commands };
 }
 

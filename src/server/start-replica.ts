@@ -204,6 +204,7 @@ const settingsOf = (
   memoryBytes: memoryLimitBytes(),
   roundTimeoutMs,
   clock: realClock,
+  unixTimeMs: Date.now,
   random: realRandom,
   logger,
   observer: monitoring.times,

@@ -75,6 +75,8 @@ export interface StateVersion {
   readonly watchesFences: boolean;
   /** Every member writes the key of a lock again before it relies on it, and a full quota admits that; see claim-rewrite.ts. */
   readonly rewritesClaims: boolean;
+  /** A batch names its time and its callers, for the trail. Results do not change. */
+  readonly namesAuthors: boolean;
   /** A replica writes the snapshot format of the active version, so that replicas that are not upgraded yet can read it. */
   readonly snapshotFormat: number;
   /** Length of the digest. A version can only append fields; see `digestOf`. */
@@ -122,6 +124,7 @@ const initial: StateVersion = {
   hasChangeovers: false,
   watchesFences: false,
   rewritesClaims: false,
+  namesAuthors: false,
   snapshotFormat: 1,
   digestBytes: 48,
 };
@@ -230,6 +233,7 @@ const withWatchedFences: StateVersion = {
   number: 17,
   watchesFences: true,
   rewritesClaims: true,
+  namesAuthors: true,
 };
 
 const all = [

@@ -58,8 +58,8 @@ export const membershipMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'replica/membership/operations.js',
-        find: 'const epoch = await this.begin(change, signal);',
-        replace: 'const epoch = await this.begin(change, signal); if (epoch) return epoch;',
+        find: 'const epoch = await this.begin(change, signal, caller);',
+        replace: 'const epoch = await this.begin(change, signal, caller); if (epoch) return epoch;',
       },
     ],
   },

@@ -159,12 +159,12 @@ export const readMutants: readonly Mutant[] = [
       },
       {
         file: 'replica/frontend.js',
-        find: 'return this.#log.propose(encodeWriteCommand(write, session), signal, outcomeWaitMs);',
+        find: 'return this.#log.propose(encodeWriteCommand(write, session), signal, outcomeWaitMs, undefined, caller);',
         replace: `const command = encodeWriteCommand(write, session);
         const recorded = this.#options.recorded(command);
         if (recorded !== undefined)
             return Promise.resolve(recorded);
-        return this.#log.propose(command, signal, outcomeWaitMs);`,
+        return this.#log.propose(command, signal, outcomeWaitMs, undefined, caller);`,
       },
       {
         file: 'state/writes/apply.js',

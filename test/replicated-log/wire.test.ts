@@ -64,7 +64,7 @@ describe('a batch on the wire', () => {
     fc.assert(
       fc.property(batches, (batch) => {
         const commands = batch.commands.map((command) => Buffer.from(command));
-        const generated = BatchMessage.encode({ ...batch, commands }).finish();
+        const generated = BatchMessage.encode({ ...batch, commands, authors: undefined }).finish();
         expect(Buffer.from(encodeBatch(batch)).toString('hex')).to.equal(
           Buffer.from(generated).toString('hex'),
         );
@@ -85,7 +85,7 @@ describe('a batch on the wire', () => {
   });
 
   it('is rejected with an invalid origin or incarnation', () => {
-    const noOrigin = { origin: 0, incarnation: 'process', number: 1, commands: [] };
+    const noOrigin = { origin: 0, incarnation: 'process', number: 1, commands: [], authors: undefined };
     const noIncarnation = { ...noOrigin, origin: 1, incarnation: '' };
     for (const message of [noOrigin, noIncarnation]) {
       thrown(() => decodeBatch(BatchMessage.encode(message).finish()), RangeError);

@@ -14,6 +14,7 @@ import {
 } from '../../state/import-steps.js';
 import { checkAdministration } from '../call/availability.js';
 import { barrier, frontendFor, type Call } from '../call/call.js';
+import { callerOf } from '../call/caller.js';
 import { notUpgraded } from '../etcd/errors.js';
 import { unary, type Method } from '../method.js';
 
@@ -59,7 +60,8 @@ export const importMethod = (replica: ServiceBackend): Method =>
     if (step === undefined || !isStepOf(step, replica.view())) await barrier(call, replica);
     checkAdministration(replica, 'data cannot be imported');
     if (step !== undefined && !isStepOf(step, replica.view())) throw notUpgraded('etcd cannot be fenced');
-    const result = step && (await frontendFor(call, replica).propose(admitted(step, call), call));
+    const proposal = step && { ...admitted(step, call), caller: callerOf(call) };
+    const result = proposal && (await frontendFor(call, replica).propose(proposal, call));
     if (result !== undefined && result.kind !== 'administered')
       throw new Error(`import returned ${result.kind}`);
     const problem = result?.problem;

@@ -13,6 +13,7 @@ import { CallError } from '../../rpc/call-error.js';
 import { parseField } from '../../rpc/decoding.js';
 import { everyKey } from '../../state/mvcc/key-range.js';
 import { rightsOf } from '../call/call.js';
+import { callerOf } from '../call/caller.js';
 import type { Traits } from '../call/context.js';
 import { checkCopyAccess } from '../call/permissions.js';
 import { untimed } from '../call/untimed.js';
@@ -54,11 +55,11 @@ export function adminMethods(
     unary(members.change, forAdmins, async ({ add, remove, returnWhenAccepted }, call) => {
       const change = { add: checkedIds(add), remove: checkedIds(remove) };
       const operation = returnWhenAccepted === true ? 'begin' : 'change';
-      const epoch = await untimed(call, () => operations()[operation](change, call.signal));
+      const epoch = await untimed(call, () => operations()[operation](change, call.signal, callerOf(call)));
       return { epoch: epoch.number, firstSlot: epoch.firstSlot, voters: [...epoch.voters] };
     }),
-    unary(members.setPolicy, forAdmins, async ({ replaceAfterMs }, { signal }) => {
-      await operations().setPolicy(replaceAfterMs, signal);
+    unary(members.setPolicy, forAdmins, async ({ replaceAfterMs }, call) => {
+      await operations().setPolicy(replaceAfterMs, call.signal, callerOf(call));
       return {};
     }),
   ];

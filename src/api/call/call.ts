@@ -63,6 +63,7 @@ export function callOf(
     intercept: context.intercept,
     beginWait: context.beginWait,
     isPassedOn,
+    caller: context.caller,
     client: context.client ?? connection,
     user: context.user ?? '',
     inflow: context.inflow,

@@ -1,6 +1,7 @@
 import type { FlowControl, MessageInParts, RequestMetadata } from '../../grpc-server/call.js';
 import type { Origin } from '../../replica/origin.js';
 import type { Frontend } from '../../replica/service-backend.js';
+import type { Caller } from '../../replicated-log/authors-wire.js';
 import type { Streamed } from '../../rpc/handlers.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import type { LeaderMonitor } from './leader-monitor.js';
@@ -14,6 +15,8 @@ export interface MethodContext extends Pick<Origin, 'user' | 'client' | 'inflow'
   readonly signal: CancelSignal;
   /** A replica of another group has received the call, and has checked the rights unless `isAnonymous`. */
   readonly isPassedOn?: boolean | undefined;
+  /** The client, as that replica has identified it. Use `callerOf`. */
+  readonly caller?: Caller | undefined;
   /** That replica has not applied `AuthEnable`, so it has checked nothing. */
   readonly isAnonymous?: boolean;
   /** Wraps the requests that the call makes to the replica, for tracing. */

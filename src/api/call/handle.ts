@@ -9,6 +9,7 @@ import { noOwner, ownerField, type Owner } from '../../state/owner.js';
 import { StoreRefused, type ReadView } from '../../state/read-view.js';
 import { routeAfterBarrier, routeAfterError } from '../shards/route.js';
 import { frontendFor } from './call.js';
+import { callerOf } from './caller.js';
 import { closedToClients } from './errors.js';
 import { ownerOfCall } from '../access/owner.js';
 import { checkAgain, confirmRights } from './permissions.js';
@@ -96,17 +97,18 @@ function proposalOf<Response>(
   const { administration } = tasks.replica;
   if (isClosed(administration)) throw closedToClients(administration);
   const { requestId } = call;
+  const caller = callerOf(call);
   const operation = task.kind === 'change' ? task.operation : undefined;
   const name = user?.stored?.name ?? '';
   const isRecorded = session !== undefined || requestId !== undefined;
   const client = isRecorded ? ownerOfCall(call) : noOwner;
   const owner = client !== noOwner && tasks.replica.view().hasOwners ? client : noOwner;
   if (fence === 0 && name === '' && owner === noOwner)
-    return { kind: 'write', write, session, requestId, operation };
+    return { kind: 'write', write, session, requestId, operation, caller };
   let issuer = issuers.get(user ?? tasks);
   if (issuer?.fence !== fence || issuer.owner !== owner) {
     issuer = { fence, owner, bytes: encodeIssuer({ fence, user: name, owner }) };
     issuers.set(user ?? tasks, issuer);
   }
-  return { kind: 'write', write: { ...write, issuer: issuer.bytes }, session, requestId, operation };
+  return { kind: 'write', write: { ...write, issuer: issuer.bytes }, session, requestId, operation, caller };
 }

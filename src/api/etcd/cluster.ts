@@ -10,6 +10,7 @@ import type { MemberListing } from '../../replica/membership/handshake.js';
 import { membersRefused, type VoterChange } from '../../replica/membership/operations.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { VotersStatus } from '../../replica/status.js';
+import type { Caller } from '../../replicated-log/authors-wire.js';
 import { addressOfUrl, schemeOfUrl, sortedUrls, urlWith } from '../../replicated-log/peer-urls.js';
 import { CallError } from '../../rpc/call-error.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
@@ -61,36 +62,41 @@ export class ClusterApi {
   async memberAdd(
     { peerURLs, isLearner }: MemberAddRequest,
     signal: CancelSignal,
+    caller?: Caller,
   ): Promise<Answer & { readonly member: Member | undefined }> {
     const announced = {
       id: undefined,
       ...this.#placeAt(this.#unusedUrls(peerURLs)),
       becomesVoter: !isLearner,
     };
-    const id = await this.#operations.announce(announced, signal);
+    const id = await this.#operations.announce(announced, signal, caller);
     const answer = this.#answer();
     const added = memberNumber(this.backend.identity.clusterId, id);
     return { ...answer, member: answer.members.find(({ ID }) => ID === added) };
   }
 
-  async memberUpdate({ ID, peerURLs }: MemberUpdateRequest, signal: CancelSignal): Promise<Answer> {
+  async memberUpdate(
+    { ID, peerURLs }: MemberUpdateRequest,
+    signal: CancelSignal,
+    caller?: Caller,
+  ): Promise<Answer> {
     const urls = this.#unusedUrls(peerURLs, ID);
     const { id } = this.#find(ID);
     this.#checkSchemes(urls);
-    await this.#operations.announce({ id, ...this.#placeAt(urls), becomesVoter: false }, signal);
+    await this.#operations.announce({ id, ...this.#placeAt(urls), becomesVoter: false }, signal, caller);
     return this.#answer();
   }
 
-  async memberPromote({ ID }: Pick<Member, 'ID'>, signal: CancelSignal): Promise<Answer> {
+  async memberPromote({ ID }: Pick<Member, 'ID'>, signal: CancelSignal, caller?: Caller): Promise<Answer> {
     const { id, isLearner } = this.#find(ID);
     if (!isLearner) throw memberErrors.notLearner();
-    await this.#operations.promote(id, signal);
+    await this.#operations.promote(id, signal, caller);
     return this.#answer();
   }
 
-  async memberRemove({ ID }: Pick<Member, 'ID'>, signal: CancelSignal): Promise<Answer> {
+  async memberRemove({ ID }: Pick<Member, 'ID'>, signal: CancelSignal, caller?: Caller): Promise<Answer> {
     const change = { add: [], remove: [this.#find(ID).id] };
-    const { header, members } = await this.#change(change, signal).catch((error: unknown) => {
+    const { header, members } = await this.#change(change, signal, caller).catch((error: unknown) => {
       if (!(error instanceof CallError) || error.reason !== 'MEMBERS_NOT_READY') throw error;
       // A voter is a moment behind. etcd's text for this reason is about learners, and its clients would not retry.
       throw new CallError({ code: 'UNAVAILABLE', reason: 'NOT_PROPOSED', message: error.message });
@@ -104,8 +110,8 @@ export class ClusterApi {
     return { header: this.#headers.current, members: this.#members() };
   }
 
-  async #change(change: VoterChange, signal: CancelSignal): Promise<Answer> {
-    await this.#operations.change(change, signal);
+  async #change(change: VoterChange, signal: CancelSignal, caller?: Caller): Promise<Answer> {
+    await this.#operations.change(change, signal, caller);
     return this.#answer();
   }
 

@@ -7,6 +7,7 @@ import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { Clock } from '../../runtime/clock.js';
 import { BackupTurns } from '../admin/backup-turns.js';
 import { barrier, frontendFor, rightsOf, type Call, type CalledReplica } from '../call/call.js';
+import { callerOf } from '../call/caller.js';
 import type { Traits } from '../call/context.js';
 import { confirmRights } from '../call/permissions.js';
 import { untimed } from '../call/untimed.js';
@@ -58,13 +59,17 @@ export function operatorMethods(
     unary(clusterService.memberList, user, (request, call) =>
       cluster.memberList(request, () => barrier(call, replica)),
     ),
-    unary(clusterService.memberAdd, admin, (request, { signal }) => cluster.memberAdd(request, signal)),
-    unary(clusterService.memberUpdate, admin, (request, { signal }) => cluster.memberUpdate(request, signal)),
+    unary(clusterService.memberAdd, admin, (request, call) =>
+      cluster.memberAdd(request, call.signal, callerOf(call)),
+    ),
+    unary(clusterService.memberUpdate, admin, (request, call) =>
+      cluster.memberUpdate(request, call.signal, callerOf(call)),
+    ),
     unary(clusterService.memberRemove, admin, (request, call) =>
-      untimed(call, () => cluster.memberRemove(request, call.signal)),
+      untimed(call, () => cluster.memberRemove(request, call.signal, callerOf(call))),
     ),
     unary(clusterService.memberPromote, admin, (request, call) =>
-      untimed(call, () => cluster.memberPromote(request, call.signal)),
+      untimed(call, () => cluster.memberPromote(request, call.signal, callerOf(call))),
     ),
   ];
 }
@@ -74,6 +79,6 @@ const alarmCaller = (replica: CalledReplica, call: Call): AlarmCaller => ({
   barrier: () => barrier(call, replica),
   async setAlarm(command) {
     await confirmRights(call, replica, (rights) => rights.checkMethod(alarmAction, 'admin'));
-    await frontendFor(call, replica).propose(command, call);
+    await frontendFor(call, replica).propose({ ...command, caller: callerOf(call) }, call);
   },
 });

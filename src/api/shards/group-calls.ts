@@ -26,7 +26,7 @@ import { checkSender, type ExecuteCall } from './exchange-service.js';
 import { notSent } from './group-stream.js';
 import { NotHere } from './placement.js';
 import type { ExecuteQuery } from './queries.js';
-import { remoteClient } from './remote-clients.js';
+import { remoteCaller, remoteClient } from './remote-clients.js';
 import { standingOf } from './standing.js';
 
 export interface CalledGroup {
@@ -155,6 +155,7 @@ export function groupCalls(
       connection,
       user: call.user,
       client: remoteClient(connection, call.client),
+      caller: remoteCaller(call),
       signal,
       metadata: metadataOf({
         [requestIdKey]: requestId,

@@ -110,12 +110,25 @@ export class GroupStream {
     client,
     isRelayed,
     session,
+    caller,
   }: Outgoing): Promise<Buffer | LongResponse> {
     return new Promise((resolve, reject) => {
       const [tag, bytes] = [(this.#lastTag += 1), request.length + callOverheadBytes];
       const holder = { user, connection: remoteClient(this, client) };
       if (!this.#memory.tryTake(holder, bytes)) throw tooManyCalls();
-      const call = { tag, path, request, requestId, isAnonymous, hold, user, client, isRelayed, session };
+      const call = {
+        tag,
+        path,
+        request,
+        requestId,
+        isAnonymous,
+        hold,
+        user,
+        client,
+        isRelayed,
+        session,
+        caller,
+      };
       this.#unsent.add({ user, connection: holder.connection, cost: bytes, call });
       // The part of a range can wait for memory that a stalled client holds for 30 s.
       const isPartOfRange = path === '' && hold !== undefined;

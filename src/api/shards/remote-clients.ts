@@ -1,7 +1,9 @@
 /** All calls to another group share one stream. They name their client, so that clients take turns there as they do here. */
 
 import type { GroupCall } from '../../../gen/synod/group/v1/group.js';
+import type { Caller } from '../../replicated-log/authors-wire.js';
 import type { Call } from '../call/call.js';
+import { callerOf, sharedCaller } from '../call/caller.js';
 
 /** Bounds the table of a receiver. Connections with the same number share their turns. */
 const numberCount = 4096;
@@ -10,10 +12,11 @@ export class ClientNumbers {
   readonly #numbers = new WeakMap<object, number>();
   #count = 0;
 
-  of({ user, client }: Pick<Call, 'user' | 'client'>): Pick<GroupCall, 'user' | 'client'> {
+  of(call: Call): Pick<GroupCall, 'user' | 'client' | 'caller'> {
+    const { user, client } = call;
     const number = this.#numbers.get(client) ?? (this.#count += 1) % numberCount;
     this.#numbers.set(client, number);
-    return { user, client: number };
+    return { user, client: number, caller: callerOf(call) };
   }
 }
 
@@ -27,4 +30,10 @@ export function remoteClient(stream: object, number: number | undefined): object
   const client = clients.get(number % numberCount) ?? { remoteAddress: 'another group' };
   clients.set(number % numberCount, client);
   return client;
+}
+
+/** An earlier release names only the user of a client. */
+export function remoteCaller({ caller, client, user = '' }: GroupCall): Caller | undefined {
+  if (caller !== undefined) return sharedCaller(caller.user, caller.address);
+  return client === undefined ? undefined : sharedCaller(user, 'unknown');
 }

@@ -64,7 +64,7 @@ export class RoutedOperations {
     const send = <Request, Response>(stub: Stub<Request, Response>, sent: Request): Promise<Response> =>
       elsewhere
         ? router.relayShort(elsewhere.group, stub, sent, call)
-        : router.call(rootGroup, stub, sent, call.user);
+        : router.call(rootGroup, stub, sent, { user: call.user });
     if (request.kind === 'open-session')
       return { kind: 'session-opened', clientId: clientId((await send(service.openSession, {})).clientId) };
     await send(service.closeSession, request);

@@ -142,10 +142,10 @@ export class Router {
     group: number,
     stub: Stub<Request, Response>,
     request: Request,
-    user?: string,
+    client?: Pick<Outgoing, 'user' | 'caller'>,
   ): Promise<Response> {
     return stub.responseDeserialize(
-      await this.links.call(group, { path: stub.path, request: stub.requestSerialize(request), user }),
+      await this.links.call(group, { path: stub.path, request: stub.requestSerialize(request), ...client }),
     );
   }
 

@@ -13,6 +13,7 @@ import type { LeaseId } from '../../state/mvcc/version.js';
 import type { ReadView } from '../../state/read-view.js';
 import { rootGroup } from '../../state/shards/map.js';
 import { rightsOf, type Call } from '../call/call.js';
+import { callerOf } from '../call/caller.js';
 import { GroupUnavailable } from '../call/errors.js';
 import { stateTask, unchanged } from '../call/task.js';
 import { outcomeUnknown } from '../etcd/errors.js';
@@ -48,7 +49,10 @@ export class SpreadLeases extends LeaseApi {
     } catch (error) {
       if (!(error instanceof NotHere)) throw error;
       const { router } = this.shared.queries;
-      return router.atRoot(() => router.call(rootGroup, service.leaseGrant, { TTL, ID: 0n }), call.signal);
+      return router.atRoot(
+        () => router.call(rootGroup, service.leaseGrant, { TTL, ID: 0n }, { caller: callerOf(call) }),
+        call.signal,
+      );
     }
   }
 

@@ -1,6 +1,7 @@
 import { KVService as service, type TxnRequest, type TxnResponse } from '../../../gen/etcdserverpb/rpc.js';
 import { KVServiceService as sessionService } from '../../../gen/synod/kv/v1/kv.js';
 import type { Group } from '../../../gen/synod/shard/v1/state.js';
+import type { Caller } from '../../replicated-log/authors-wire.js';
 import { CallError } from '../../rpc/call-error.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import { TimeSlices } from '../../runtime/time-slices.js';
@@ -9,6 +10,7 @@ import { clientId, type ClientId, type Session } from '../../state/operation.js'
 import { mapOf } from '../../state/shards/map-versions.js';
 import { groupOf } from '../../state/shards/map.js';
 import { stateVersionOf } from '../../state/versions.js';
+import { callerOf } from '../call/caller.js';
 import { GroupUnavailable } from '../call/errors.js';
 import type { Detour, TaskRunner } from '../call/task.js';
 import { LockKeys, requestOf, type Changed, type Recording } from '../etcd/lock-keys.js';
@@ -69,21 +71,30 @@ export class SpreadLockKeys extends LockKeys {
 
   protected override detourOf(request: TxnRequest, recording: Recording | undefined): Detour<Changed> {
     const { router } = this.queries;
-    const there = async (group: number): Promise<Changed> =>
+    const there = async (group: number, caller: Caller | undefined): Promise<Changed> =>
       recording === undefined
-        ? changedIn(await router.call(group, service.txn, request))
-        : this.#changeRecorded(group, request, recording);
+        ? changedIn(await router.call(group, service.txn, request, { caller }))
+        : this.#changeRecorded(group, request, recording, caller);
     return (refusal, { task, call }) =>
-      router.follow(refusal, { here: () => this.tasks.run(task, call), there }, call.signal);
+      router.follow(
+        refusal,
+        { here: () => this.tasks.run(task, call), there: (group) => there(group, callerOf(call)) },
+        call.signal,
+      );
   }
 
-  async #changeRecorded(number: number, request: TxnRequest, recording: Recording): Promise<Changed> {
+  async #changeRecorded(
+    number: number,
+    request: TxnRequest,
+    recording: Recording,
+    caller: Caller | undefined,
+  ): Promise<Changed> {
     const { local } = this.queries;
     const group = groupOf(mapOf(local.sharding), number);
     if (group === undefined) throw new GroupUnavailable('this replica has no current map');
     const { clusterId } = group;
     const send = async (session: Session): Promise<Changed> =>
-      changedIn(await this.#call(clusterId, service.txn, request, session));
+      changedIn(await this.#call(clusterId, service.txn, request, session, caller));
     try {
       return await this.#otherGroup(clusterId).session.write({ ...recording, send, repeat: send });
     } catch (error) {
@@ -133,6 +144,7 @@ export class SpreadLockKeys extends LockKeys {
     stub: Stub<Request, Response>,
     request: Request,
     session?: Session,
+    caller?: Caller,
   ): Promise<Response> {
     const { local, router } = this.queries;
     const group = mapOf(local.sharding).groups.find((other) => other.clusterId === clusterId);
@@ -144,6 +156,7 @@ export class SpreadLockKeys extends LockKeys {
       // A write takes turns with those of other clients. It may use the session of any owner.
       user: session === undefined ? lockSessionUser : undefined,
       isRelayed: true,
+      caller,
     };
     try {
       return stub.responseDeserialize(await router.links.call(group, outgoing));

@@ -5,6 +5,7 @@ import { keyOf } from '../../state/codec/encoded-write.js';
 import { toBinaryString } from '../../runtime/bytes.js';
 import { quotasNamedIn } from '../../state/quotas/check.js';
 import { footprintOf } from '../../state/shards/ownership.js';
+import { hostOf } from '../call/caller.js';
 import type { Attempt, Task, TaskStep } from '../call/task.js';
 import type { RateSums } from './traffic-count.js';
 
@@ -31,11 +32,6 @@ function bytesOf(response: unknown): number {
   if ('length' in response && typeof response.length === 'number') return response.length;
   return 'value' in response && typeof response.value === 'string' ? response.value.length : 0;
 }
-
-export const hostOf = (connection: object): string =>
-  'remoteAddress' in connection && typeof connection.remoteAddress === 'string'
-    ? connection.remoteAddress.replace(/^::ffff:/, '')
-    : 'local';
 
 function countRefusal<Response>({ tasks, user, call }: Attempt<Response>, error: unknown): void {
   if (!(error instanceof CallError) || error.reason !== 'QUOTA_EXCEEDED') return;

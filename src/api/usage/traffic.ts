@@ -7,10 +7,10 @@ import type { CancelSignal } from '../../runtime/cancellation.js';
 import { mapOf } from '../../state/shards/map-versions.js';
 import type { KeyAmounts } from '../../state/usage/heavy-keys.js';
 import { dominantShare } from '../../state/usage/prefixes.js';
+import { hostOf } from '../call/caller.js';
 import type { TaskRunner } from '../call/task.js';
 import { quotaReportOf, QuotaReports } from '../quotas/status.js';
 import type { GroupQueries } from '../shards/queries.js';
-import { hostOf } from './count-traffic.js';
 import { HeldBackSums } from './held-back.js';
 import { rateSums, TrafficCount, type RateSums } from './traffic-count.js';
 

@@ -7,8 +7,9 @@
  * The votes of that turn are on their way to the disk by then, so they do not wait for the state machine.
  */
 import { ApplyLoop } from '../../replicated-log/apply-loop.js';
+import type { Caller } from '../../replicated-log/authors-wire.js';
 import { formatBallot } from '../../replicated-log/ballot.js';
-import { BatchFactory } from '../../replicated-log/batch.js';
+import { BatchFactory, type BatchTime } from '../../replicated-log/batch.js';
 import { LogError, noSpace, type LogFailure } from '../../replicated-log/errors.js';
 import type { ReplicaId, Slot } from '../../replicated-log/ids.js';
 import type { LogObserver } from '../../replicated-log/observer.js';
@@ -41,6 +42,7 @@ export interface OmnipaxosLogOptions<Result> {
   readonly onFatalError: (error: unknown) => void;
   readonly trace?: Trace | undefined;
   readonly observer?: LogObserver | undefined;
+  readonly batchTime?: BatchTime | undefined;
   /** For tests: smaller slices of applying. */
   readonly sliceLimits?: SliceLimits | undefined;
 }
@@ -89,7 +91,7 @@ export class OmnipaxosLog<Result> implements ReplicatedLog<Result> {
     this.#onPeerCompacted = onPeerCompacted;
     this.#trace = trace;
     this.#clock = clock;
-    this.#batches = new BatchFactory(peer.registry);
+    this.#batches = new BatchFactory(peer.registry, options.batchTime);
     this.#loop = new ApplyLoop({
       registry: peer.registry,
       stateMachine,
@@ -143,7 +145,13 @@ export class OmnipaxosLog<Result> implements ReplicatedLog<Result> {
     return (kind === 'leading' || kind === 'following') && !this.#isLeaderOverdue;
   }
 
-  propose(command: Uint8Array, signal: CancelSignal, outcomeWaitMs = 0, stamp?: Stamp): Promise<Result> {
+  propose(
+    command: Uint8Array,
+    signal: CancelSignal,
+    outcomeWaitMs = 0,
+    stamp?: Stamp,
+    caller?: Caller,
+  ): Promise<Result> {
     const refusal = this.#refusal();
     if (refusal !== undefined) return Promise.reject(new LogError(refusal));
     const result = submit(
@@ -153,6 +161,7 @@ export class OmnipaxosLog<Result> implements ReplicatedLog<Result> {
       () => this.#trace?.('reply-settled', {}),
       outcomeWaitMs,
       stamp,
+      caller,
     );
     this.#flushSoon();
     return result;
@@ -301,7 +310,7 @@ export class OmnipaxosLog<Result> implements ReplicatedLog<Result> {
       return;
     }
     const proposals = this.#queue.takeBatch();
-    const batch = this.#batches.create(proposals.map(({ command }) => command));
+    const batch = this.#batches.create(proposals);
     this.#inflight.add(batch.number, proposals);
     // Any later slot may hold the batch, so a snapshot that is installed meanwhile may cover it (R12).
     this.#inflight.proposedAt(batch.number, this.#loop.nextSlot);

@@ -1,6 +1,7 @@
 import { ApplyLoop } from '../../replicated-log/apply-loop.js';
+import type { Caller } from '../../replicated-log/authors-wire.js';
 import { formatBallot } from '../../replicated-log/ballot.js';
-import { BatchFactory, sameIdentity, type Batch } from '../../replicated-log/batch.js';
+import { BatchFactory, type BatchTime, sameIdentity, type Batch } from '../../replicated-log/batch.js';
 import { LogError, noSpace, type LogFailure } from '../../replicated-log/errors.js';
 import type { ReplicaId, Slot } from '../../replicated-log/ids.js';
 import { limits } from '../../replicated-log/limits.js';
@@ -73,6 +74,7 @@ export interface PaxosLogOptions<Result> {
   readonly onFatalError: (error: unknown) => void;
   readonly trace?: Trace;
   readonly observer?: LogObserver | undefined;
+  readonly batchTime?: BatchTime | undefined;
   /** For tests: smaller slices of applying. */
   readonly sliceLimits?: SliceLimits | undefined;
 }
@@ -123,7 +125,7 @@ export class PaxosLog<Result> implements ReplicatedLog<Result> {
     this.#clock = clock;
     this.#onFatalError = options.onFatalError;
     this.#trace = trace;
-    this.#batches = new BatchFactory(registry);
+    this.#batches = new BatchFactory(registry, options.batchTime);
     this.#loop = new ApplyLoop({
       registry,
       stateMachine,
@@ -171,7 +173,13 @@ export class PaxosLog<Result> implements ReplicatedLog<Result> {
     await this.#loop.replay();
   }
 
-  propose(command: Uint8Array, signal: CancelSignal, outcomeWaitMs = 0, stamp?: Stamp): Promise<Result> {
+  propose(
+    command: Uint8Array,
+    signal: CancelSignal,
+    outcomeWaitMs = 0,
+    stamp?: Stamp,
+    caller?: Caller,
+  ): Promise<Result> {
     const refusal = this.#refusal();
     if (refusal !== undefined) return Promise.reject(new LogError(refusal));
     const result = submit(
@@ -181,6 +189,7 @@ export class PaxosLog<Result> implements ReplicatedLog<Result> {
       () => this.#trace('reply-settled', {}),
       outcomeWaitMs,
       stamp,
+      caller,
     );
     if (!this.#isProposing) void this.#proposeQueued();
     return result;
@@ -290,7 +299,7 @@ export class PaxosLog<Result> implements ReplicatedLog<Result> {
     this.#isProposing = true;
     while (this.#hasBatch && !this.#closing.aborted) {
       const proposals = this.#queue.takeBatch();
-      const batch = this.#batches.create(proposals.map(({ command }) => command));
+      const batch = this.#batches.create(proposals);
       this.#inflight.add(batch.number, proposals);
       await this.#proposeUntilDecided(batch);
       this.#lastBatchEndMs = this.#clock.now();

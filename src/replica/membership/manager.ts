@@ -1,3 +1,4 @@
+import type { Caller } from '../../replicated-log/authors-wire.js';
 import { encodeCommand } from '../../state/codec/command.js';
 import type { Result } from '../../state/operation.js';
 import type { KeyValueStateMachine } from '../../state/machine.js';
@@ -71,8 +72,8 @@ export class MembershipManager {
     const { settings, engine, initialStateVersion, registry, state, log, closing } = options;
     const { members: founders, sessionParameters, helloIntervalMs } = settings;
     const { clusterId } = registry;
-    const propose = (command: MemberCommand, signal: CancelSignal) =>
-      log.propose(encodeCommand(command), signal);
+    const propose = (command: MemberCommand, signal: CancelSignal, caller?: Caller) =>
+      log.propose(encodeCommand(command), signal, 0, undefined, caller);
     this.operations = new MemberOperations({
       registry,
       membership: () => state.membership,

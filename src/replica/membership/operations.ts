@@ -1,3 +1,4 @@
+import type { Caller } from '../../replicated-log/authors-wire.js';
 import type { Result } from '../../state/operation.js';
 import type { Incarnation, ReplicaId } from '../../replicated-log/ids.js';
 import {
@@ -42,7 +43,7 @@ export interface MemberOperationsOptions extends CompletionOptions {
   /** Whether all members can apply the commands for the membership (R14). */
   readonly isAvailable: () => boolean;
   readonly storesListings: () => boolean;
-  readonly propose: (command: MemberCommand, signal: CancelSignal) => Promise<Result>;
+  readonly propose: (command: MemberCommand, signal: CancelSignal, caller?: Caller) => Promise<Result>;
   readonly readBarrier: (signal: CancelSignal) => Promise<void>;
   readonly identity: Omit<JoinedCluster, 'replica' | 'members'>;
   readonly cannotWrite: (id: ReplicaId) => boolean;
@@ -186,14 +187,14 @@ export class MemberOperations {
   }
 
   /** Changes the voters in one step, and returns when the removed replicas are not needed any more (R18). @throws CallError */
-  async change(change: VoterChange, signal: CancelSignal): Promise<Epoch> {
+  async change(change: VoterChange, signal: CancelSignal, caller?: Caller): Promise<Epoch> {
     const { registry, membership } = this.#options;
     const before = latestEpoch(membership());
     const isOwnRemoval = change.remove.includes(registry.me);
     const leavesAtOnce = isOwnRemoval && !neededReplicas(membership()).includes(registry.me);
     if (isOwnRemoval) this.#ownRemovals += 1;
     try {
-      const epoch = await this.begin(change, signal);
+      const epoch = await this.begin(change, signal, caller);
       await this.#complete(epoch, leavesAtOnce, signal);
       return epoch;
     } catch (error) {
@@ -211,11 +212,11 @@ export class MemberOperations {
    * Makes a learner a voter. A member is listed as a learner until its promotion is settled, so this also succeeds if another call, or
    * the cluster itself, has begun that promotion. @throws CallError
    */
-  async promote(id: ReplicaId, signal: CancelSignal): Promise<void> {
+  async promote(id: ReplicaId, signal: CancelSignal, caller?: Caller): Promise<void> {
     const { membership } = this.#options;
     const isAccepted = (): boolean => latestEpoch(membership()).voters.includes(id);
     try {
-      if (!isAccepted()) await this.begin({ add: [id], remove: [] }, signal);
+      if (!isAccepted()) await this.begin({ add: [id], remove: [] }, signal, caller);
     } catch (error) {
       if (!(error instanceof CallError) || !isAccepted()) throw error;
     }
@@ -232,14 +233,18 @@ export class MemberOperations {
    * As `change`, but returns as soon as the change is accepted. The first slot that the new voters decide follows a little later, and
    * the replicas carry the change to its end by themselves. The former voters are needed until then. @throws CallError
    */
-  async begin({ add, remove }: VoterChange, signal: CancelSignal): Promise<Epoch> {
+  async begin({ add, remove }: VoterChange, signal: CancelSignal, caller?: Caller): Promise<Epoch> {
     const { membership, readBarrier } = this.#options;
     // Another replica may have reported the end of the last change already.
     if (!isSettled(membership())) await readBarrier(signal).catch(() => Promise.reject(noMajority()));
     const latest = latestEpoch(membership());
     this.#checkHarm(latest, { add, remove });
     this.#checkRegistered(latest, remove);
-    const result = await this.#propose({ kind: 'change-members', epoch: latest.number, add, remove }, signal);
+    const result = await this.#propose(
+      { kind: 'change-members', epoch: latest.number, add, remove },
+      signal,
+      caller,
+    );
     if (result.kind !== 'members-changed') throw new Error(`a membership change returned ${result.kind}`);
     return result.epoch;
   }
@@ -248,16 +253,17 @@ export class MemberOperations {
   async announce(
     replica: Omit<Extract<MemberCommand, { kind: 'announce' }>, 'kind'>,
     signal: CancelSignal,
+    caller?: Caller,
   ): Promise<ReplicaId> {
-    const result = await this.#propose({ kind: 'announce', ...replica }, signal);
+    const result = await this.#propose({ kind: 'announce', ...replica }, signal, caller);
     if (result.kind !== 'registered') throw new Error(`an announcement returned ${result.kind}`);
     await this.#completion.spread(signal);
     return result.id;
   }
 
   /** @param replaceAfterMs silence after which a learner replaces a voter; 0 for never @throws CallError */
-  async setPolicy(replaceAfterMs: number, signal: CancelSignal): Promise<void> {
-    await this.#propose({ kind: 'set-member-policy', replaceAfterMs }, signal);
+  async setPolicy(replaceAfterMs: number, signal: CancelSignal, caller?: Caller): Promise<void> {
+    await this.#propose({ kind: 'set-member-policy', replaceAfterMs }, signal, caller);
   }
 
   /** @throws CallError if the new voters could not go on, or would soon lose their majority */
@@ -322,7 +328,7 @@ export class MemberOperations {
     return hasCaughtUp && lastContactMsAgo <= silentAfterMs;
   }
 
-  async #propose(command: MemberCommand, signal: CancelSignal): Promise<Result> {
+  async #propose(command: MemberCommand, signal: CancelSignal, caller?: Caller): Promise<Result> {
     if (!this.#options.isAvailable())
       throw new CallError({
         code: 'UNIMPLEMENTED',
@@ -331,7 +337,7 @@ export class MemberOperations {
       });
     const problem = memberCommandProblem(command);
     if (problem !== undefined) throw invalidArgument('BAD_REQUEST', problem);
-    const result = await this.#options.propose(command, signal).catch((error: unknown) => {
+    const result = await this.#options.propose(command, signal, caller).catch((error: unknown) => {
       throw logCallError(error);
     });
     if (result.kind !== 'members-refused') return result;

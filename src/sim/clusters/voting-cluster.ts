@@ -370,6 +370,7 @@ export class VotingCluster implements SimulatedCluster, Operator {
       roundTimeoutMs,
       electionTimeoutMs: this.#options.electionTimeoutMs ?? electionTimeoutMs,
       clock: process.clock,
+      unixTimeMs: () => process.clock.now(),
       random,
       logger: recordingLogger(recording, host.machine.host, logger),
       onFailure: (error) => this.#onServerStopped(host, process, error),

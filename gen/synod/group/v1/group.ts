@@ -19,6 +19,7 @@ import {
 } from "@grpc/grpc-js";
 import { Status } from "../../../google/rpc/status.js";
 import { Login } from "../../admin/v1/admin.js";
+import { Caller } from "../../log/v1/batch.js";
 import { QuotaStatus } from "../../quota/v1/quota.js";
 import { LeaseName, MovedVersion, Place, Reclaim, ShardCommand, Span } from "../../shard/v1/state.js";
 import { SpaceResponse, TrafficResponse } from "../../usage/v1/usage.js";
@@ -71,7 +72,11 @@ export interface GroupCall {
     | boolean
     | undefined;
   /** The metadata synod-session. */
-  session?: string | undefined;
+  session?:
+    | string
+    | undefined;
+  /** The author of the changes of the call; absent for a call of the replica itself. */
+  caller?: Caller | undefined;
 }
 
 export enum GroupCall_Hold {
@@ -485,6 +490,7 @@ function createBaseGroupCall(): GroupCall {
     client: undefined,
     isRelayed: undefined,
     session: undefined,
+    caller: undefined,
   };
 }
 
@@ -519,6 +525,9 @@ export const GroupCall: MessageFns<GroupCall> = {
     }
     if (message.session !== undefined) {
       writer.uint32(106).string(message.session);
+    }
+    if (message.caller !== undefined) {
+      Caller.encode(message.caller, writer.uint32(114).fork()).join();
     }
     return writer;
   },
@@ -614,6 +623,14 @@ export const GroupCall: MessageFns<GroupCall> = {
             }
 
             message.session = reader.string();
+            continue;
+          }
+          case 14: {
+            if (tag !== 114) {
+              break;
+            }
+
+            message.caller = Caller.decode(reader, reader.uint32());
             continue;
           }
         }

@@ -25,10 +25,29 @@ export interface Batch {
   number: number;
   /** At most 1 MiB in total, or a single command of at most 1 MiB + 8 KiB. */
   commands: Buffer[];
+  /** From state version 17 on, unless the batch is a no-op. */
+  authors: Authors | undefined;
+}
+
+/** Authors says when a batch was proposed, and for whom. It changes neither the state nor a result. */
+export interface Authors {
+  /** Unix time, by the clock of the origin. */
+  timeMs: number;
+  callers: Caller[];
+  /** For each command, the position of its caller from 1, or 0 for the origin itself. */
+  positions: number[];
+}
+
+/** Caller is a client, as the replica that it has called has identified it. */
+export interface Caller {
+  /** The user, or else the name in the client's certificate; empty without either. */
+  user: string;
+  /** The host of the connection. */
+  address: string;
 }
 
 function createBaseBatch(): Batch {
-  return { origin: 0, incarnation: "", number: 0, commands: [] };
+  return { origin: 0, incarnation: "", number: 0, commands: [], authors: undefined };
 }
 
 export const Batch: MessageFns<Batch> = {
@@ -44,6 +63,9 @@ export const Batch: MessageFns<Batch> = {
     }
     for (const v of message.commands) {
       writer.uint32(34).bytes(v!);
+    }
+    if (message.authors !== undefined) {
+      Authors.encode(message.authors, writer.uint32(42).fork()).join();
     }
     return writer;
   },
@@ -91,6 +113,153 @@ export const Batch: MessageFns<Batch> = {
             }
 
             message.commands.push(Buffer.from(reader.bytes()));
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.authors = Authors.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseAuthors(): Authors {
+  return { timeMs: 0, callers: [], positions: [] };
+}
+
+export const Authors: MessageFns<Authors> = {
+  encode(message: Authors, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.timeMs !== 0) {
+      writer.uint32(8).uint64(message.timeMs);
+    }
+    for (const v of message.callers) {
+      Caller.encode(v!, writer.uint32(18).fork()).join();
+    }
+    if (message.positions.length !== 0) {
+      writer.uint32(26).fork();
+      for (const v of message.positions) {
+        writer.uint32(v);
+      }
+      writer.join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Authors {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseAuthors();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.timeMs = longToNumber(reader.uint64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.callers.push(Caller.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 3: {
+            if (tag === 24) {
+              message.positions.push(reader.uint32());
+
+              continue;
+            }
+
+            if (tag === 26) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.positions.push(reader.uint32());
+              }
+
+              continue;
+            }
+
+            break;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseCaller(): Caller {
+  return { user: "", address: "" };
+}
+
+export const Caller: MessageFns<Caller> = {
+  encode(message: Caller, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.user !== "") {
+      writer.uint32(10).string(message.user);
+    }
+    if (message.address !== "") {
+      writer.uint32(18).string(message.address);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Caller {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCaller();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.user = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.address = reader.string();
             continue;
           }
         }
