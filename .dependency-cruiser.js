@@ -15,10 +15,21 @@ const layers = {
   'engines/paxos': ['storage', 'replicated-log', 'rpc', 'runtime'],
   'engines/omnipaxos': ['storage', 'replicated-log', 'rpc', 'runtime'],
   'engines/primary-backup': ['replicated-log', 'rpc', 'runtime'],
-  replica: ['engines', 'state', 'storage', 'replicated-log', 'rpc', 'runtime'],
+  trail: ['state', 'storage', 'replicated-log', 'rpc', 'runtime'],
+  replica: ['trail', 'engines', 'state', 'storage', 'replicated-log', 'rpc', 'runtime'],
   'etcd-data': ['state', 'runtime'],
   migration: ['etcd-data', 'replica', 'state', 'rpc', 'nodejs', 'runtime'],
-  api: ['etcd-data', 'replica', 'state', 'storage', 'replicated-log', 'rpc', 'grpc-server', 'runtime'],
+  api: [
+    'etcd-data',
+    'replica',
+    'trail',
+    'state',
+    'storage',
+    'replicated-log',
+    'rpc',
+    'grpc-server',
+    'runtime',
+  ],
   status: ['replicated-log', 'rpc', 'runtime'],
   page: ['status', 'api', 'replica', 'state', 'rpc', 'runtime'],
   gateway: ['api', 'rpc', 'grpc-server', 'runtime'],
@@ -44,6 +55,7 @@ const layers = {
     'status',
     'api',
     'replica',
+    'trail',
     'engines',
     'state',
     'storage',
@@ -64,6 +76,7 @@ const layers = {
     'client',
     'api',
     'replica',
+    'trail',
     'engines',
     'state',
     'storage',
@@ -94,7 +107,8 @@ const layers = {
 };
 
 /** Folders whose code receives clock, randomness, network and disk from its caller. */
-const deterministic = '^src/(runtime|replicated-log|storage|state|engines|replica|api|client|check|sim)/';
+const deterministic =
+  '^src/(runtime|replicated-log|storage|state|engines|trail|replica|api|client|check|sim)/';
 
 /** Files in these folders that connect the code to gRPC, to Node.js or to generated messages. */
 const adapters = [
@@ -107,11 +121,12 @@ const codecs = [
   '/wire\\.ts$',
   '/[a-z]+-wire\\.ts$',
   '^src/state/(codec/|parts/|writes/entry)',
-  '^src/api/',
+  '^src/(api|trail)/',
   // The state of shards and the record of a changeover are kept in their messages.
   '^src/state/changeover\\.ts$',
   '^src/(state|replica|sim)/shards/',
   '^src/sim/(auth|archive|quotas)/',
+  '^src/sim/monitors/trail\\.ts$',
   '^src/sim/clusters/[a-z]+-connection\\.ts$',
 ];
 

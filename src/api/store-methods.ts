@@ -30,6 +30,7 @@ import { RoutedFeed } from './shards/routed-feed.js';
 import { Router } from './shards/router.js';
 import { SpreadLeases } from './shards/spread-leases.js';
 import { SpreadLockKeys } from './shards/spread-locks.js';
+import { trailMethods } from './trail/methods.js';
 import { usageMethods } from './usage/methods.js';
 
 export interface StoreMethodsOptions {
@@ -108,7 +109,11 @@ export function storeMethods({
   local.readAll = (signal) => readAllGroups(replica, queries, signal);
   local.followChanges = followChanges(tasks, routedFeed, queries);
   const group = { replica, execute, local, hasAccessFile: access?.file !== undefined };
-  methods.push(...shardMethods(group, queries), ...usageMethods(replica, queries));
+  methods.push(
+    ...shardMethods(group, queries),
+    ...usageMethods(replica, queries),
+    ...trailMethods(replica, queries),
+  );
   const passedOn = methods.filter(({ path }) => keyServices.test(path) || rootServices.test(path));
   return {
     methods: methods.map((method) =>

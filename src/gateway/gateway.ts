@@ -3,6 +3,7 @@ import { status } from '@grpc/grpc-js';
 import type { AccessControl } from '../api/access/access-control.js';
 import { toEtcdError } from '../api/etcd/errors.js';
 import { grpcPathOf, prefixes, routesOf } from '../api/etcd/http-routes.js';
+import { noteRefusal } from '../api/trail/events.js';
 import type { CallStatus, MethodHandler, RequestMetadata } from '../grpc-server/call.js';
 import type { HttpApi, HttpExchange } from '../grpc-server/http-exchange.js';
 import { CallError as RequestError } from '../grpc-server/message-reader.js';
@@ -168,15 +169,16 @@ export class Gateway implements HttpApi {
     }
   }
 
-  async #identify({ metadata, socket }: GatewayCall): Promise<void> {
+  async #identify({ metadata, socket, path }: GatewayCall): Promise<void> {
     const { access } = this.options;
     const context = { metadata, connection: socket, signal: AbortSignal.timeout(catchUpLimitMs) };
     // If this replica cannot catch up, its local state decides.
     if (access?.userOf(context) instanceof CallError && access.dependsOnLog(context))
       await access.catchUp(context).catch(() => undefined);
     const user = access?.userOf(context);
-    if (user instanceof CallError)
-      throw new RequestError(status[user.code], toCallError(toEtcdError(user)).message);
+    if (!(user instanceof CallError)) return;
+    noteRefusal({ ...context, access, method: { path } }, user);
+    throw new RequestError(status[user.code], toCallError(toEtcdError(user)).message);
   }
 }
 

@@ -8,6 +8,7 @@ import type { Clock } from '../runtime/clock.js';
 import type { Logger } from '../runtime/logger.js';
 import type { Random } from '../runtime/random.js';
 import type { SliceLimits } from '../runtime/time-slices.js';
+import type { TrailSettings } from '../trail/trail.js';
 import type { DataDirectory } from './directory/data-directory.js';
 import type { Engine, EngineFactory, RecoveredEngine } from './engine.js';
 import type { HelloLink, LimitsProposal, MemberListing } from './membership/handshake.js';
@@ -73,6 +74,8 @@ export interface ReplicaSettings {
   readonly slotLimitBytes?: number | undefined;
   /** Undefined if the replica runs in memory. */
   readonly directory: DataDirectory | undefined;
+  /** It needs `directory` and `unixTimeMs`. Default: no trail. */
+  readonly trail?: TrailSettings | undefined;
   /** Discard the state on disk and fetch it from a peer. Votes are kept. */
   readonly rebuild: boolean;
   readonly logLimits: LogLimits;

@@ -24,6 +24,7 @@ import { shareable } from '../runtime/abort.js';
 import { ignore } from '../runtime/logger.js';
 import type { CancelSignal } from '../runtime/cancellation.js';
 import type { Listeners } from '../runtime/events.js';
+import type { Trail } from '../trail/trail.js';
 import { divergedError, recoverReplica } from './directory/recovery.js';
 import { DiskHealth } from './disk-health.js';
 import { DivergenceDetector, type CheckpointMismatch } from './divergence.js';
@@ -42,7 +43,7 @@ import type { MemberOperations } from './membership/operations.js';
 import { initialStateVersionOf, maximumStateVersionOf, ownHello } from './membership/own-hello.js';
 import { isReserved } from './membership/reservations.js';
 import { raiseStateVersion } from './membership/state-version.js';
-import { memoryPlanOf, newState, registryOf } from './opening.js';
+import { memoryPlanOf, newState, newTrail, registryOf } from './opening.js';
 import { PendingRenewals } from './pending-renewals.js';
 import { actingReplica, precedenceOf } from './precedence.js';
 import { countNewQuotas } from './quota-counting.js';
@@ -73,6 +74,7 @@ interface ReplicaParts<Opened extends Engine> {
   readonly state: KeyValueStateMachine;
   readonly divergenceDetector: DivergenceDetector;
   readonly missingThrough: Slot | undefined;
+  readonly trail: Trail | undefined;
 }
 
 /**
@@ -91,6 +93,7 @@ export class Replica<Opened extends Engine = Engine> {
   readonly memoryPlan: MemoryPlan;
   readonly loneFounder: LoneFounder;
   readonly readProbe: ReadProbe;
+  readonly trail: Trail | undefined;
   /** A problem for the status that does not keep the replica from serving; empty if there is none. */
   warning = (): string => '';
   readonly #settings: ReplicaSettings;
@@ -129,7 +132,8 @@ export class Replica<Opened extends Engine = Engine> {
       },
       onMismatch: (mismatch) => replica.#onMismatch(mismatch),
     });
-    const state = newState(options, divergenceDetector);
+    const trail = newTrail(options);
+    const state = newState(options, divergenceDetector, trail);
     // No request runs yet, so a snapshot can use their memory.
     const largeSnapshots = { limitBytes: memoryPlanOf(options).bytesFor('largeRequests'), clock };
     const recoveryOptions = { ...options, state, memberCount: knownMembers.length, largeSnapshots };
@@ -163,8 +167,10 @@ export class Replica<Opened extends Engine = Engine> {
       state,
       divergenceDetector,
       missingThrough: recovery?.recovered.missingThrough,
+      trail,
     });
     if (directory !== undefined) directory.recovered = { ...directory.recovered, records: [] };
+    if (trail !== undefined) await trail.open();
     await replica.engine.replay();
     if (rebuild && recovery?.recovered.missingThrough === undefined) await directory?.quarantine.clear();
     return replica;
@@ -176,6 +182,7 @@ export class Replica<Opened extends Engine = Engine> {
     this.#settings = settings;
     this.#engineName = parts.engineName;
     this.#state = state;
+    this.trail = parts.trail;
     this.#missingThrough = missingThrough;
     this.#responseHistory = keepResponseHistory(state, clock);
     const memoryPlan = memoryPlanOf(settings);
@@ -265,6 +272,7 @@ export class Replica<Opened extends Engine = Engine> {
       ...{ ...settings, ...shared },
       storage: membershipStore?.compactorStorage(() => this.engine.liveRecords()),
       limits: settings.logLimits,
+      syncTrail: () => this.trail?.sync(),
       missingThrough,
       diskHealth: this.diskHealth,
       peerTimeoutMs: 2 * settings.helloIntervalMs,
@@ -554,6 +562,7 @@ export class Replica<Opened extends Engine = Engine> {
     await this.engine.log.close();
     await this.#settings.directory?.log.close();
     await snapshotsClosed;
+    if (this.trail !== undefined) await this.trail.close();
     await this.#settings.directory?.stateFiles.close();
   }
 

@@ -12,6 +12,7 @@ import type { ClusterLimits, SetAlarm } from '../state/quota.js';
 import type { ReadView } from '../state/read-view.js';
 import type { StateView } from '../state/snapshot/writer.js';
 import type { Membership } from '../replicated-log/membership.js';
+import type { Trail } from '../trail/trail.js';
 import type { Handover } from './handover.js';
 import type { HelloProtocol } from './membership/handshake.js';
 import type { MemberOperations } from './membership/operations.js';
@@ -84,6 +85,7 @@ export interface ServiceBackend {
   localStateToSave?(): StateView | undefined;
   readonly stateFile?: { defragment(): Promise<void> } | undefined;
   readonly group?: LocalGroup;
+  readonly trail?: Trail | undefined;
   readonly loggedIn?: Listeners<[Login]>;
   readonly handover?: Pick<Handover, 'moveTo'>;
   readonly helloProtocol?: Pick<HelloProtocol, 'lastHello' | 'exchanged'>;

@@ -206,7 +206,7 @@ export class ApplyLoop<Result> {
     let value: Uint8Array | undefined;
     while ((value = decidedValue(this.nextSlot)) !== undefined) {
       const batch = decodeBatch(value);
-      this.#complete(batch, stateMachine.apply(this.nextSlot, batch.commands));
+      this.#complete(batch, stateMachine.apply(this.nextSlot, batch.commands, batch));
       if (clock.now() >= endMs || stateMachine.isCongested?.(true) === true) break;
     }
     if (this.#applied !== before) onProgress();
@@ -262,7 +262,8 @@ export class ApplyLoop<Result> {
     const { commands } = batch;
     spendOn(next, this.#budget);
     const work =
-      stateMachine.applyInSlices?.(slot, commands, this.#budget) ?? stateMachine.apply(slot, commands);
+      stateMachine.applyInSlices?.(slot, commands, this.#budget, batch) ??
+      stateMachine.apply(slot, commands, batch);
     if (Array.isArray(work)) this.#complete(batch, work);
     else this.#longSlot = { batch, work, hasBegun: false };
     return true;

@@ -1,4 +1,5 @@
 import type { SliceBudget, Sliced, Steps } from '../runtime/time-slices.js';
+import type { BatchSource } from './batch.js';
 import type { Slot } from './ids.js';
 
 /** The results of a slot, or the work that produces them. */
@@ -9,13 +10,19 @@ export interface StateMachine<Result> {
   /**
    * Applies the commands of one slot in order and returns a result for each. Only the apply loop calls this method, once
    * per slot and in slot order.
+   * @param source changes neither the state nor a result
    */
-  apply(slot: Slot, commands: readonly Uint8Array[]): Result[];
+  apply(slot: Slot, commands: readonly Uint8Array[], source?: BatchSource): Result[];
   /**
    * As `apply`, but returns the work instead of the results if the slot needs more than one slice. Until that work ends, no reader sees
    * a part of a command. Work that is given up leaves a state that only a snapshot can continue.
    */
-  applyInSlices?(slot: Slot, commands: readonly Uint8Array[], budget: SliceBudget): SlotWork<Result>;
+  applyInSlices?(
+    slot: Slot,
+    commands: readonly Uint8Array[],
+    budget: SliceBudget,
+    source?: BatchSource,
+  ): SlotWork<Result>;
   /** If applying these commands is likely to wait for the disk, returns a promise after which it will not. Changes nothing, and never rejects. */
   prefetch?(commands: readonly Uint8Array[]): Promise<unknown> | undefined;
   /** Whether the next slot must wait until earlier changes are on disk. @param isLong the slot needs more than one slice */

@@ -96,6 +96,8 @@ const someReplicas = {
   leaseChecks: fixed(16),
   /** With an archive, the frames that wait for its disk. */
   archiveQueue: fixed(16),
+  /** With a trail, the lines that wait for its disk. A search reads as much. */
+  trailQueue: { ...fixed(16), times: 2 },
 
   /** With shards, the open calls to another group. Each further group that is flooded adds as much. */
   groupCalls: { size: 16, most: 74 },

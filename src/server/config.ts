@@ -37,6 +37,7 @@ import type { OnPeerSocket } from './peer-channel.js';
 import type { RelayConfig } from './relay.js';
 import type { ClusterOptions, DirectoryOptions } from './storage.js';
 import type { EtcdTrust } from './tls.js';
+import { checkTrail, type TrailOptions } from './trail.js';
 
 /** An address beside the first one for clients and for peers. */
 export interface FurtherListener {
@@ -84,6 +85,7 @@ export interface ReplicaConfig extends NodeConfig {
   readonly peerAddress: Address;
   readonly advertise: Address | undefined;
   readonly backups: Required<BackupOptions> | undefined;
+  readonly trail?: TrailOptions | undefined;
   readonly compaction?: CompactionPolicy | undefined;
   readonly quotaBytes: number;
   readonly keepsHistory: boolean;
@@ -182,6 +184,7 @@ export function replicaConfig(
     peerAddress,
     advertise: optionalAddress(options.advertise),
     backups: options.backups && checkBackups(options.backups, options.dataDirectory),
+    trail: options.trail && checkTrail(options.trail, options.dataDirectory),
     keepsHistory: options.keepHistory ?? false,
     quotaBytes: checkQuota(options.quotaBytes ?? 0),
     requests: checkRequestLimits({
@@ -262,6 +265,8 @@ export function primaryBackupConfig({
   peerInterceptors,
   ...options
 }: Given<StartPrimaryBackupOptions>): PrimaryBackupConfig {
+  if ('trail' in options && options.trail !== undefined)
+    throw new OptionsError('primary-backup has no trail');
   const address = serverAddress(formatAddress(parseAddress(options.address)));
   const listeners = planPrimaryBackupListeners(options, options);
   return {

@@ -33,3 +33,6 @@ export const defaultBackups = { intervalMs: 3_600_000, keep: 24 } as const;
 
 /** How long a new replica waits for its cluster, which may be starting too. */
 export const defaultJoinTimeoutMs = 120_000;
+
+export const defaultTrailBytes = 2 ** 30;
+export const leastTrailBytes = 2 ** 20;

@@ -24,6 +24,7 @@ export type { ProposalOutcome } from '../engines/omnipaxos/peer.js';
 export type { OmnipaxosPeer } from './deprecated/omnipaxos-peer.js';
 export type { Leadership } from '../engines/omnipaxos/core.js';
 export type { TracingOptions } from './monitoring/monitoring.js';
+export type { TrailOptions } from './trail.js';
 export type { PeerTls, ServerTls } from './tls.js';
 export { CredentialsError } from '../tls/credentials.js';
 export { OptionsError, type MemberOption } from './members.js';

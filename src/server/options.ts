@@ -9,6 +9,7 @@ import type { IncomingCallOptions } from './interceptors/option.js';
 import type { MemberOption } from './members.js';
 import type { TracingOptions } from './monitoring/monitoring.js';
 import type { TlsOptions } from './tls.js';
+import type { TrailOptions } from './trail.js';
 
 /** Options that apply with every engine. */
 export interface NodeOptions extends TlsOptions, IncomingCallOptions {
@@ -70,6 +71,8 @@ export interface LoginOptions {
 interface ReplicaProcessOptions extends NodeOptions, LoginOptions {
   /** Saves backups on a schedule. Default: none. */
   readonly backups?: BackupOptions;
+  /** Records who has changed what. It needs `dataDirectory`. Default: no trail. */
+  readonly trail?: TrailOptions;
   /** The address to listen on for peers: `HOST:PORT`, `[V6]:PORT` or `unix:/PATH`. Default: the one at which they reach this replica. */
   readonly peerListen?: string;
   /**

@@ -12,7 +12,7 @@ import { Backups } from '../backup/schedule.js';
 import { derivedClusterId } from './cluster-id.js';
 import { replicaConfig, type ReplicaConfig } from './config.js';
 import { routeOf } from './relay.js';
-import { defaultEngine } from './defaults.js';
+import { defaultEngine, defaultTrailBytes } from './defaults.js';
 import { withKnownAddresses } from './deprecated/single-address.js';
 import { engineNamed } from './engines.js';
 import { warnOfMissingFounders } from './founders.js';
@@ -25,6 +25,7 @@ import { runningReplica, type RunningReplica } from './services/client-services.
 import { servePeer } from './services/peer.js';
 import { checkStateFiles } from './state-file-check.js';
 import { openJoinedStorage, openStorage, type JoinedStorage, type ReplicaStorage } from './storage.js';
+import { TrailDirectory } from './trail.js';
 
 export type { JoinClusterOptions, SingleReplicaOptions, StartReplicaOptions };
 
@@ -77,12 +78,14 @@ export async function runReplica(config: ReplicaConfig): Promise<VotingReplica> 
   let backingUp: Promise<void> | undefined;
   let moving: Promise<void> | undefined;
   const storage = await storageFor(config, node, (error) => (replica?.fail ?? config.onFailure)(error));
+  const trailDirectory = config.trail && new TrailDirectory(config.trail.directory);
   const close = async () => {
     closing.abort();
     await node.close(() => replica?.close() ?? storage.directory?.log.close());
     await storage.directory?.stateFiles.close();
     await moving;
     await storage.release();
+    await trailDirectory?.release();
     await backingUp;
   };
   try {
@@ -97,7 +100,12 @@ export async function runReplica(config: ReplicaConfig): Promise<VotingReplica> 
     const engine = engineNamed(storage.engine);
     const settings = settingsOf(config, node, { ...storage, diskBytes });
     const loneClusterId = loneClusterIdOf(config, storage);
-    const opened = await engine.openReplica({ ...settings, loneClusterId }, (peer) =>
+    const trail = trailDirectory && {
+      disk: trailDirectory.disk,
+      limitBytes: config.trail.maxBytes ?? defaultTrailBytes,
+      ageLimitMs: config.trail.maxAgeMs,
+    };
+    const opened = await engine.openReplica({ ...settings, loneClusterId, trail }, (peer) =>
       node.channels.open(peer),
     );
     replica = opened.replica;

@@ -1,3 +1,4 @@
+import type { BatchSource } from '../replicated-log/batch.js';
 import type { Slot } from '../replicated-log/ids.js';
 import {
   changeDistanceSlots,
@@ -180,8 +181,8 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
    * @throws UnknownCommand, UnsupportedVersion: the replica must stop, because skipping the command would make it
    * diverge
    */
-  apply(slot: Slot, commands: readonly Uint8Array[]): Result[] {
-    return atOnce(this.#applySlot(slot, commands, decodeSlot(commands), undefined));
+  apply(slot: Slot, commands: readonly Uint8Array[], source?: BatchSource): Result[] {
+    return atOnce(this.#applySlot(slot, commands, decodeSlot(commands), undefined, source));
   }
 
   /** Applies a step as the next slot. A restore has no log, so it need not encode its commands. */
@@ -190,10 +191,15 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     return atOnce(this.#applySlot((this.#applied ?? -1) + 1, [], [entry], undefined))[0];
   }
 
-  applyInSlices(slot: Slot, commands: readonly Uint8Array[], budget: SliceBudget): SlotWork<Result> {
+  applyInSlices(
+    slot: Slot,
+    commands: readonly Uint8Array[],
+    budget: SliceBudget,
+    source?: BatchSource,
+  ): SlotWork<Result> {
     const entries = decodeSlot(commands);
     const isShort = spendIfShort(this, entries, budget);
-    const work = this.#applySlot(slot, commands, entries, isShort ? undefined : budget);
+    const work = this.#applySlot(slot, commands, entries, isShort ? undefined : budget, source);
     return isShort ? atOnce(work) : work;
   }
 
@@ -202,9 +208,12 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     commands: readonly Uint8Array[],
     entries: readonly Entry[],
     budget: SliceBudget | undefined,
+    source?: BatchSource,
   ): Sliced<Result[]> {
     const state = this.#state;
+    const { slotObserver } = this.#options;
     this.#beginSlot(slot);
+    slotObserver?.onSlotStart(state, source, entries.length);
     if (budget) this.#beforeSlot = this.snapshot();
     const context: SlotContext = {
       state,
@@ -212,6 +221,7 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
       budget,
       loggedIn: this.loggedIn,
       batchRefusal: withoutSession,
+      hasRun: false,
     };
     const results: Result[] = [];
     let restBytes = this.#options.slotLimitBytes ?? slotLimitBytes;
@@ -219,11 +229,13 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
       const bytesWhileFull = state.limits?.isFull === true ? usedBytes(this.versions) : 0;
       const metered = state.version.boundsSlots && isAmplified(entry) ? this.versions : undefined;
       const changedBytes = metered?.changedBytes ?? 0;
+      context.hasRun = entry.kind !== 'write';
       const work = applyEntry(context, entry, metered !== undefined && restBytes <= 0);
       const result = 'kind' in work ? work : yield* work;
       results.push(result);
       if (metered !== undefined) restBytes -= metered.changedBytes - changedBytes + valueLengthOf(result);
       if (bytesWhileFull > 0) clearAlarm(state, bytesWhileFull);
+      slotObserver?.onCommand(entry, result, context.hasRun);
     }
     this.#endSlot(slot, commands, results);
     return results;
@@ -237,6 +249,7 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
       versions.backend.defersDeletions = version.defersDeletions;
       versions.backend.tombstonesLimitBytes = this.#options.tombstonesLimitBytes ?? Infinity;
       versions.changedBytes = 0;
+      versions.changeObserver = this.#options.slotObserver;
     }
     this.#options.observer?.onApplyStart(slot);
   }
@@ -246,6 +259,7 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     this.#beforeSlot = undefined;
     this.#applied = slot;
     this.versions?.backend.sweep();
+    this.#options.slotObserver?.onSlotEnd(slot);
     onApply?.(slot, commands, results);
     this.changed.emit();
     if (this.#schedule.isDueAfter(slot, commands)) onCheckpoint?.(slot, this.digest());
@@ -312,6 +326,7 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     this.#clusterId = this.#options.clusterId ?? built.clusterId;
     this.#beforeSlot = undefined;
     this.#schedule.reset();
+    this.#options.slotObserver?.onInstall(this.#state, through);
     this.changed.emit();
   }
 

@@ -15,7 +15,10 @@ export class StoredUsers {
   #known: { readonly auth: Auth; readonly users: Map<string, User> } | undefined;
 
   constructor(
-    readonly replica: Pick<ServiceBackend, 'administration' | 'frontend' | 'hasLeader' | 'hasState'>,
+    readonly replica: Pick<
+      ServiceBackend,
+      'administration' | 'frontend' | 'hasLeader' | 'hasState' | 'trail'
+    >,
     readonly tokens: Tokens,
     readonly passwords: Passwords,
   ) {}

@@ -18,6 +18,7 @@ import type { Traits } from '../call/context.js';
 import { checkCopyAccess } from '../call/permissions.js';
 import { untimed } from '../call/untimed.js';
 import { responseStream, unary, type Method } from '../method.js';
+import { note } from '../trail/events.js';
 import type { BackupTurns } from './backup-turns.js';
 
 const forAdmins: Traits = { permission: 'admin', toError: logCallError };
@@ -44,6 +45,7 @@ export function adminMethods(
       snapshots.save,
       { ...forAdmins, recheck: 'before-response' },
       async function* (_request, call) {
+        note('download', call);
         const chunks = replica.save(call.signal);
         for await (const { through, chunk } of backups?.run(chunks, call) ?? chunks) {
           // The chunks are no newer than this state.

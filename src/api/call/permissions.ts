@@ -6,6 +6,7 @@ import { everyKey } from '../../state/mvcc/key-range.js';
 import type { LeaseId } from '../../state/mvcc/version.js';
 import type { User } from '../access/policy.js';
 import type { KeysOfLease, Rights } from '../access/rights.js';
+import { noteRefusal } from '../trail/events.js';
 import { barrier, rightsOf, type Call, type CalledReplica } from './call.js';
 import { closedToClients, GroupUnavailable } from './errors.js';
 import { checkUnreservedId } from './session-request-id.js';
@@ -35,13 +36,23 @@ export function whenPermitted<Response>(attempt: Attempt<Response>, next: TaskSt
     permit(attempt);
   } catch (error) {
     const { call, tasks } = attempt;
-    if (!dependsOnLog(call) && !isClosedTo(call, tasks.replica.administration)) throw error;
+    if (!dependsOnLog(call) && !isClosedTo(call, tasks.replica.administration)) refuse(call, error);
     return barrier(call, tasks.replica).then(() => {
-      permit(attempt);
+      try {
+        permit(attempt);
+      } catch (final) {
+        refuse(call, final);
+      }
       return next(attempt);
     });
   }
   return next(attempt);
+}
+
+/** A stream reports the error in a response, where no other stage sees it. */
+function refuse(call: Call, error: unknown): never {
+  noteRefusal(call, error);
+  throw error;
 }
 
 /** A permission can be withdrawn by a command that the attempt has waited for. @throws CallError */

@@ -5,6 +5,7 @@ import type { SendReply, StreamHandler } from '../../rpc/handlers.js';
 import type { AccessControl } from '../access/access-control.js';
 import type { Handler, Method } from '../method.js';
 import { route, routeCall } from '../shards/route.js';
+import { noteRefusal } from '../trail/events.js';
 import { countTraffic } from '../usage/count-traffic.js';
 import { countLongRequests, takeListTurns } from './admission.js';
 import { checkAvailability } from './availability.js';
@@ -93,15 +94,16 @@ export type Endpoint = Traits & { readonly path: string } & (
 /** @param access undefined if every client may call the method */
 export function endpointOf(method: Method, access: AccessControl | undefined): Endpoint {
   const first = stagesOfCall(method, access);
-  const translated = (error: unknown): unknown =>
-    error instanceof FinalError || error instanceof MalformedRequest
-      ? error
-      : (method.toError?.(error) ?? error);
-  const translating = <Value>(run: () => Value): Value => {
+  const translated = (error: unknown, context: MethodContext): unknown => {
+    noteRefusal({ ...context, method, access }, error);
+    if (error instanceof FinalError || error instanceof MalformedRequest) return error;
+    return method.toError?.(error) ?? error;
+  };
+  const translating = <Value>(context: MethodContext, run: () => Value): Value => {
     try {
       return run();
     } catch (error) {
-      throw translated(error);
+      throw translated(error, context);
     }
   };
   switch (first.kind) {
@@ -110,7 +112,7 @@ export function endpointOf(method: Method, access: AccessControl | undefined): E
         ...method,
         kind: first.kind,
         handle(request, context, respond, fail) {
-          const onError = (error: unknown): void => fail(translated(error));
+          const onError = (error: unknown): void => fail(translated(error, context));
           try {
             first.handle(request, callOf(method, access, context, request, false)).then(respond, onError);
           } catch (error) {
@@ -126,7 +128,7 @@ export function endpointOf(method: Method, access: AccessControl | undefined): E
           try {
             yield* first.handle(request, callOf(method, access, context, request, true));
           } catch (error) {
-            throw translated(error);
+            throw translated(error, context);
           }
         },
       };
@@ -135,10 +137,13 @@ export function endpointOf(method: Method, access: AccessControl | undefined): E
         ...method,
         kind: first.kind,
         open(send, context) {
-          const end = (error?: unknown): void => context.end(translated(error));
+          const end = (error?: unknown): void => context.end(translated(error, context));
           const call = { ...context, ...callOf(method, access, context, noMessage, true), end };
-          const receiver = translating(() => first.open(send, call));
-          return { ...receiver, onMessage: (message) => translating(() => receiver.onMessage(message)) };
+          const receiver = translating(context, () => first.open(send, call));
+          return {
+            ...receiver,
+            onMessage: (message) => translating(context, () => receiver.onMessage(message)),
+          };
         },
       };
   }

@@ -7,6 +7,8 @@ import {
 } from '../../../gen/etcdserverpb/rpc.js';
 import { permissionFromEtcd, permissionToEtcd } from '../../etcd-data/messages.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
+import { callerNamed } from '../../replicated-log/authors-wire.js';
+import type { CallError } from '../../rpc/call-error.js';
 import type { Login } from '../../state/administration.js';
 import { authBytes, byName, root, rootPermission, type Auth } from '../../state/auth/auth.js';
 import { noArguments, type AuthChange } from '../../state/auth/changes.js';
@@ -18,6 +20,7 @@ import type { Traits } from '../call/context.js';
 import { changeTask, unchanged, type TaskRunner } from '../call/task.js';
 import { untimed } from '../call/untimed.js';
 import { unary, type Method } from '../method.js';
+import { note } from '../trail/events.js';
 import { authErrors, notOffered, refusalError } from './errors.js';
 import { Headers } from './header.js';
 
@@ -66,7 +69,8 @@ export class AuthApi {
     const policy = this.access?.file?.policy;
     // The password of a user in the access file is its token.
     const isOfFile = policy?.userNamed(name) !== undefined;
-    if (isOfFile && policy.userWithToken(password)?.name !== name) throw authErrors.wrongPassword();
+    if (isOfFile && policy.userWithToken(password)?.name !== name)
+      throw failedLogin(call, name, authErrors.wrongPassword());
     return {
       token: isOfFile ? password : await this.#logIn(request, call),
       header: this.#headers.current,
@@ -79,9 +83,10 @@ export class AuthApi {
     if (this.access?.isOn !== true) throw authErrors.notEnabled();
     const { passwords, tokens } = this.#stored;
     const found = this.#auth.users.get(user);
-    if (found !== undefined && found.passwordHash === undefined) throw authErrors.noPassword();
+    if (found !== undefined && found.passwordHash === undefined)
+      throw failedLogin(call, name, authErrors.noPassword());
     const isCorrect = await untimed(call, () => passwords.matches(password, found?.passwordHash, call));
-    if (!isCorrect) throw authErrors.wrongPassword();
+    if (!isCorrect) throw failedLogin(call, found && name, authErrors.wrongPassword());
     const { users, revision } = this.#auth;
     // The password may have changed while it was checked.
     if (users.get(user)?.tokensFrom !== found?.tokensFrom) return this.#logIn({ name, password }, call);
@@ -202,4 +207,10 @@ export function authMethods(api: AuthApi, traits: Omit<Traits, 'permission'>): M
       ),
     ),
   ];
+}
+
+/** @param name undefined if no user has it, because it could then be a password that was typed in the wrong place */
+function failedLogin(call: Call, name: string | undefined, error: CallError): CallError {
+  note('failed-login', call, { name: name && callerNamed(name, '').user });
+  return error;
 }

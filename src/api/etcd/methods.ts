@@ -22,6 +22,7 @@ import { LeaderMonitor } from '../call/leader-monitor.js';
 import { isClosedTo } from '../call/permissions.js';
 import { unchanged, type TaskRunner } from '../call/task.js';
 import { duplex, encodedUnary, oneTask, responseStream, unary, type Method } from '../method.js';
+import { noteRefusal } from '../trail/events.js';
 import { authMethods, type AuthApi } from './auth.js';
 import type { MemberSettings } from './cluster.js';
 import { ElectionApi } from './election.js';
@@ -125,7 +126,8 @@ function watchMethod(replica: ServiceBackend, { tasks, watches }: EtcdServices, 
       const sendIfOpen: typeof send = (response, onSent, expectedBytes) => {
         if (!isClosedTo(call, replica.administration)) send(response, onSent, expectedBytes);
       };
-      const stream = watches.open(sendIfOpen, () => rightsOf(call), call);
+      const onRefusal = (error: unknown): void => noteRefusal(call, error);
+      const stream = watches.open(sendIfOpen, () => rightsOf(call), { ...call, onRefusal });
       call.signal.addEventListener('abort', () => stream.close());
       const ended = new Promise<void>((resolve) => call.signal.addEventListener('abort', resolve));
       closure.race(call, ended).catch(call.end);

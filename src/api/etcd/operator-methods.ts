@@ -12,6 +12,7 @@ import type { Traits } from '../call/context.js';
 import { confirmRights } from '../call/permissions.js';
 import { untimed } from '../call/untimed.js';
 import { responseStream, unary, type Method } from '../method.js';
+import { note } from '../trail/events.js';
 import { ClusterApi, type MemberSettings } from './cluster.js';
 import { alarmAction, MaintenanceApi, type AlarmCaller } from './maintenance.js';
 import { encodeSnapshotResponse, etcdSnapshot } from './snapshot.js';
@@ -49,6 +50,7 @@ export function operatorMethods(
     ),
     unary(maintenanceService.downgrade, localAdmin, (request) => maintenance.downgrade(request)),
     responseStream(snapshotCodec, localAdmin, async function* (_request, call) {
+      note('download', call);
       try {
         yield* backups.run(etcdSnapshot(replica, call.signal, clock), call);
       } catch (error) {

@@ -32,7 +32,7 @@ type RightsToWatch = () =>
   | { checkRead(ranges: readonly KeyRange[]): unknown; checkWatching(range: KeyRange): void }
   | undefined;
 
-type WatchCall = Pick<StreamContext, 'end' | 'flow'>;
+type WatchCall = Pick<StreamContext, 'end' | 'flow'> & { readonly onRefusal?: (error: unknown) => void };
 
 /** The service `etcdserverpb.Watch`, without its transport. */
 export class WatchApi {
@@ -292,6 +292,7 @@ export class WatchStream {
       else this.rights()?.checkRead([range]);
       return undefined;
     } catch (error) {
+      this.call.onRefusal?.(error);
       return toCancelReason(error);
     }
   }

@@ -28,7 +28,7 @@ export async function executeAnonymously(
   query: Query,
   context: MethodContext,
 ): ReturnType<ExecuteQuery> {
-  if (!['span', 'renewal', 'space', 'traffic', 'quotas'].includes(query.$case))
+  if (!['span', 'renewal', 'space', 'traffic', 'quotas', 'trailChanges'].includes(query.$case))
     return execute(query, context.signal);
   const check = (): void => {
     if (replica.view().administration.auth.isEnabled) throw refusal();

@@ -115,7 +115,9 @@ async function executeRequest(
   if (kind?.$case === 'standing') return encoded(standingOf(group.local, frame, kind.value));
   const { clusterId } = group.local.options.registry;
   const isOfOwnGroup = frame.sender === clusterId && frame.receiver === clusterId;
-  if (kind?.$case !== 'traffic' || !isOfOwnGroup) checkSender(group.local, frame);
+  const isForMembers =
+    kind?.$case === 'traffic' || kind?.$case === 'trailChanges' || kind?.$case === 'trailTime';
+  if (!isForMembers || !isOfOwnGroup) checkSender(group.local, frame);
   if (kind === undefined) throw invalidArgument('BAD_REQUEST', 'the request is of an unknown kind');
   if (kind.$case === 'command') return encoded(await group.local.apply(kind.value));
   if (kind.$case !== 'login')

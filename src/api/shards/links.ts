@@ -91,7 +91,8 @@ export class GroupLinks {
   async sendTo(clusterId: string, address: string, kind: GroupRequest['kind']): Promise<Buffer> {
     const stream = this.#open({ failedMs: new Map() }, { clusterId, peerAddresses: [address] });
     try {
-      return whole(await stream.call(outgoing(kind)));
+      const isAnonymous = kind?.$case === 'trailChanges' && !this.hasAuth;
+      return whole(await stream.call({ ...outgoing(kind), ...(isAnonymous && { isAnonymous }) }));
     } finally {
       stream.close('the call has ended');
     }

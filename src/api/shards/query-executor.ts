@@ -11,6 +11,7 @@ import { internalCall } from '../call/call.js';
 import { toEtcdError } from '../etcd/errors.js';
 import type { EtcdServices } from '../etcd/methods.js';
 import { quotaReportOf } from '../quotas/status.js';
+import { searchOwnTrail } from '../trail/members.js';
 import { spaceOfGroup } from '../usage/space.js';
 import { trafficOfReplica } from '../usage/traffic.js';
 import { notSent } from './group-stream.js';
@@ -102,6 +103,9 @@ export function queryExecutor(
         }).finish();
       case 'space':
         return UsagePart.encode(await spaceOfGroup(replica, local, query.value, signal)).finish();
+      case 'trailChanges':
+      case 'trailTime':
+        return searchOwnTrail(replica, query, signal);
       case 'traffic':
         return UsagePart.encode(await trafficOfReplica(tasks, query.value, local, signal)).finish();
     }

@@ -145,7 +145,7 @@ const processFlags = (
   directory: string | undefined,
 ): string[] => [
   ...['--log-level', logLevel, '--election-timeout', `${electionTimeout}ms`],
-  ...(directory === undefined ? ['--in-memory'] : ['--data-dir', directory]),
+  ...(directory === undefined ? ['--in-memory'] : ['--data-dir', directory, ...trailFlags(directory)]),
   ...(autoCompactionRetention === undefined
     ? []
     : ['--auto-compaction-retention', autoCompactionRetention, '--auto-compaction-mode', autoCompactionMode]),
@@ -156,6 +156,11 @@ const processFlags = (
 function endpointsFlag(addresses: readonly string[]): string {
   const isDefault = loopbackAddresses(defaultPort, defaultReplicaCount).join() === addresses.join();
   return isDefault ? '' : ` --endpoints ${addresses.join(',')}`;
+}
+
+/** The load of the live page would otherwise fill a gibibyte for each replica. */
+function trailFlags(directory: string): string[] {
+  return ['--trail-dir', join(directory, 'trail'), '--trail-max-bytes', String(64 * 2 ** 20)];
 }
 
 export interface PrimaryBackupPlanOptions {

@@ -20,9 +20,10 @@ import { findState } from '../../server/layout.js';
 import { addressOfUrl, type Given } from '../../server/members.js';
 import type { JoinClusterOptions, StartReplicaOptions } from '../../server/options.js';
 import type { RelayConfig } from '../../server/relay.js';
+import type { TrailOptions } from '../../server/trail.js';
 import { wrongUsage } from '../errors.js';
 import { integer } from '../flags.js';
-import { parseBackupInterval } from '../serve/flags.js';
+import { parseBackupInterval, parseTrailAge, parseTrailBytes } from '../serve/flags.js';
 import { parseRetention } from '../serve/retention.js';
 import {
   advertisedAddress,
@@ -97,6 +98,16 @@ function backupsOf(settings: Settings): BackupOptions | undefined {
   return undefined;
 }
 
+function trailOf(settings: Settings): TrailOptions | undefined {
+  const directory = settings.text('trail-dir');
+  const maxBytes = settings.parsed('trail-max-bytes', parseTrailBytes);
+  const maxAgeMs = settings.parsed('trail-max-age', parseTrailAge);
+  if (directory !== undefined) return { directory, maxBytes, maxAgeMs };
+  if ((maxBytes ?? maxAgeMs) !== undefined)
+    throw wrongUsage('--trail-max-bytes and --trail-max-age require --trail-dir');
+  return undefined;
+}
+
 function relayOf(settings: Settings): RelayConfig | undefined {
   const listen = settings.parsed('relay-listen', parseUrl);
   const target = settings.parsed('relay-to', parseUrl);
@@ -158,6 +169,7 @@ function tuningOf(settings: Settings): Given<Omit<JoinClusterOptions, 'join' | '
     rebuild: settings.isOn('rebuild'),
     keepCluster: settings.isOn('keep-cluster') || settings.isOn('force-new-cluster'),
     backups: backupsOf(settings),
+    trail: trailOf(settings),
     access: settings.text('access'),
   };
 }

@@ -13,7 +13,7 @@ export const mappedFlags = words(`
   auto-compaction-mode auto-compaction-retention quota-backend-bytes max-request-bytes max-txn-ops
   auth-token auth-token-ttl bcrypt-cost log-level enable-grpc-gateway force-new-cluster
   backup-dir backup-interval backup-keep backup-archive hold-state-version rebuild keep-cluster
-  access relay-listen relay-to`);
+  access relay-listen relay-to trail-dir trail-max-bytes trail-max-age`);
 
 /** Flags that only tune etcd, or ask for what Synod always does. A name that ends with a dash stands for all that begin with it. */
 const replacements: readonly (readonly [names: string, instead: string])[] = [

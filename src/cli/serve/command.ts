@@ -75,6 +75,9 @@ export interface ServeFlags extends ServerTlsFlags, PeerTlsFlags, RetentionFlags
   readonly backupInterval: number;
   readonly backupKeep: number;
   readonly backupArchive?: boolean;
+  readonly trailDir?: string;
+  readonly trailMaxBytes: number;
+  readonly trailMaxAge?: number;
   readonly traceEndpoint?: string;
   readonly traceRatio: number | undefined;
   readonly logLevel: LogLevel;
@@ -106,6 +109,8 @@ export function serverOf(parsed: ServeFlags, given: GivenFlags, terminal: Termin
   checkEngineFlags(engine ?? defaultEngine, given);
   if (given.has('backupInterval') || given.has('backupKeep') || given.has('backupArchive'))
     requireOption(flags.backupDir, '--backup-dir <directory>');
+  if (given.has('trailMaxBytes') || given.has('trailMaxAge'))
+    requireOption(flags.trailDir, '--trail-dir <directory>');
   try {
     const server =
       engine === 'primary-backup'
@@ -171,6 +176,10 @@ const replicaOptions = (flags: ServeFlags) => ({
           keep: flags.backupKeep,
           archive: flags.backupArchive === true,
         },
+  trail:
+    flags.trailDir === undefined
+      ? undefined
+      : { directory: flags.trailDir, maxBytes: flags.trailMaxBytes, maxAgeMs: flags.trailMaxAge },
   watchProgressIntervalMs: flags.watchProgressNotifyInterval,
 });
 

@@ -12,8 +12,10 @@ import {
   defaultPingIntervalMs,
   defaultRequestLimits,
   defaultTraceRatio,
+  defaultTrailBytes,
   defaultWatchProgressIntervalMs,
   highestRequestLimits,
+  leastTrailBytes,
   lowestRequestLimits,
 } from '../../server/defaults.js';
 import {
@@ -204,6 +206,29 @@ const backupOptions = (): Option[] =>
     new Option('--backup-archive', 'also append every revision there, so that any second can be restored'),
   ]);
 
+export function parseTrailAge(text: string): number {
+  const ageMs = durationMsOf(text);
+  if (ageMs >= 60_000) return ageMs;
+  throw new RangeError('Expected at least 1m');
+}
+
+export const parseTrailBytes = integer(leastTrailBytes, Number.MAX_SAFE_INTEGER);
+
+const trailOptions = (): Option[] =>
+  group('Audit trail options:', [
+    valueOption(
+      '--trail-dir <directory>',
+      'record who changes what in this directory',
+      parseDirectory,
+    ).conflicts('inMemory'),
+    valueOption(
+      '--trail-max-bytes <bytes>',
+      'delete the oldest files beyond this size',
+      parseTrailBytes,
+    ).default(defaultTrailBytes),
+    valueOption('--trail-max-age <duration>', 'delete files that are older, such as 30d', parseTrailAge),
+  ]);
+
 const securityOptions = (): Option[] =>
   group('Security options:', [
     ...serverTlsOptions(),
@@ -287,6 +312,7 @@ export const serveOptions = (): Option[] => [
   logLevelOption('info'),
   ...securityOptions(),
   ...backupOptions(),
+  ...trailOptions(),
   ...primaryBackupGroup(
     valueOption('--view-service <address>', 'address of the view service', parseEndpoint).default(
       viewServiceAddress(defaultPort),

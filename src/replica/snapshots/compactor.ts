@@ -57,6 +57,8 @@ export interface LogCompactorOptions {
   /** Writes a large state instead of snapshots. */
   readonly keeper?: StateKeeper | undefined;
   readonly limits: LogLimits;
+  /** See `Trail.sync`. Returns undefined without a trail. */
+  readonly syncTrail?: () => Promise<void> | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
   /** The latest checkpoint that a majority agrees on; the log is truncated no further (R13). */
@@ -304,6 +306,7 @@ export class LogCompactor {
 
   async #write({ snapshots }: CompactorStorage, snapshot: StateSnapshot): Promise<void> {
     const { clock } = this.#options;
+    const trailSynced = this.#options.syncTrail?.();
     const writer = await snapshots.begin(snapshot.through);
     try {
       let beganMs = clock.now();
@@ -313,6 +316,7 @@ export class LogCompactor {
         await clock.sleep(pausePerWork * (clock.now() - beganMs));
         beganMs = clock.now();
       }
+      if (trailSynced !== undefined) await trailSynced;
       await writer.commit();
     } catch (error) {
       await writer.cancel();

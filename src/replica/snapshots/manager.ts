@@ -29,6 +29,8 @@ export interface SnapshotManagerOptions {
   readonly directory: DataDirectory | undefined;
   readonly storage: CompactorStorage | undefined;
   readonly limits: LogLimits;
+  /** See `Trail.sync`. Returns undefined without a trail. */
+  readonly syncTrail?: () => Promise<void> | undefined;
   readonly stateMemoryBytes?: number | undefined;
   readonly commitObserver?: CommitObserver | undefined;
   /** The state through this slot is not on disk and must be fetched from a peer. */

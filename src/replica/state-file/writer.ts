@@ -13,6 +13,8 @@ import { addRest, type StateFileOptions } from './incoming.js';
 
 export interface WriterOptions extends StateFileOptions {
   readonly state: KeyValueStateMachine;
+  /** See `Trail.sync`. Returns undefined without a trail. */
+  readonly syncTrail?: () => Promise<void> | undefined;
 }
 
 /** Releases the written changes from memory. Like the start of a write, it must run between slots. */
@@ -36,6 +38,7 @@ export class StateWriter {
       throw new Error('the store does not read from the current state file');
     const commit = backend.beginCommit(upkeepLimit, state.version.hasSummarizedKeys);
     const snapshot = backend.withoutHolds(() => state.snapshot());
+    const trailSynced = this.options.syncTrail?.();
     this.restBytes = await addRest(commit.batch, file, snapshot, clock);
     const slices = new ReservedSlices(clock);
     for (const bytes of commit.encode()) {
@@ -45,6 +48,7 @@ export class StateWriter {
     }
     const lastValues = commit.takeEarlyValues(true);
     if (lastValues !== undefined) await this.#commitValues(file, lastValues);
+    if (trailSynced !== undefined) await trailSynced;
     files.trace?.('state-commit-begun');
     await commitMirrored(file.table, commit.batch, [...this.copies]);
     files.trace?.('state-committed');
@@ -56,6 +60,7 @@ export class StateWriter {
   async move(backend: Backend): Promise<Evict> {
     const { state, files } = this.options;
     const snapshot = state.snapshot();
+    const trailSynced = this.options.syncTrail?.();
     backend.trackUnstored(true);
     let file: StateFile | undefined;
     let stored: StoredVersions;
@@ -67,6 +72,7 @@ export class StateWriter {
       if (file !== undefined) await files.remove(file.name);
       throw error;
     }
+    if (trailSynced !== undefined) await trailSynced;
     file = await files.publish(file);
     stored.table = file.table;
     await files.replace({ ...file, through: snapshot.through ?? -1 });

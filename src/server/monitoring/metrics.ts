@@ -14,6 +14,7 @@ import type { LogTimes } from './log-times.js';
 import { queueMetrics } from './queue-metrics.js';
 import { prefixQuotaMetrics } from './quota-metrics.js';
 import { shardMetrics } from './shard-metrics.js';
+import { trailMetrics } from './trail-metrics.js';
 import { trialMetrics } from './trial.js';
 import { holdsLeases } from '../../state/changeover.js';
 import { hasAlarm, usedBytes } from '../../state/quota.js';
@@ -36,6 +37,7 @@ export async function metricsPage(
     ...callMetrics(sources.calls),
     ...logMetrics(status, sources.times),
     ...queueMetrics(sources.replica.queue),
+    ...trailMetrics(sources.replica.trail),
     ...clusterMetrics(status),
     ...stateMetrics(status, view.isAvailable ? view : undefined, sources.watches),
     ...quotaMetrics(sources.replica.space, view),

@@ -79,6 +79,8 @@ export class VersionedStore implements StoreCounters {
   /** The sum of `costOfChange` since the owner has reset it. Deferred deletions count too, so it is the same on all replicas. */
   changedBytes = 0;
   sizeObserver: SizeObserver | undefined;
+  /** Sees each put and deletion in the order of its revision, also a deferred one. */
+  changeObserver: { onChange(change: Version): void } | undefined;
   readonly #backend: StoreBackend;
   readonly #history: History;
   readonly #sum = new HashSum();
@@ -387,6 +389,7 @@ export class VersionedStore implements StoreCounters {
     this.#versionCount += 1;
     this.#liveBytes += liveBytesOf(change) - liveBytesOf(superseded);
     this.sizeObserver?.onChange(change, superseded);
+    this.changeObserver?.onChange(change);
     this.#sum.add(change);
   }
 

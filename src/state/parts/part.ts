@@ -18,6 +18,8 @@ export interface SlotContext {
   readonly loggedIn: Listeners<[Login]>;
   /** The result of each write without a session of its own; undefined once the session of the batch has admitted them (R9). */
   batchRefusal: Result | undefined;
+  /** Whether the present command runs. A write sets it only once it has passed its checks. */
+  hasRun: boolean;
 }
 
 /** The encoding, the check and the effect of one kind of command. */

@@ -87,6 +87,7 @@ export function* applyWrite(context: SlotContext, write: Write, isPostponed: boo
 
   // 6. The write runs.
   if (result === undefined) {
+    context.hasRun = true;
     result =
       'key' in operation ? runText(state, operation) : yield* runOnStore(context, operation, write.issuer);
     if (requestId !== undefined) recordRequest(state, requestId, identity, result, operation, write.issuer);

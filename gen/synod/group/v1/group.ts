@@ -22,6 +22,7 @@ import { Login } from "../../admin/v1/admin.js";
 import { Caller } from "../../log/v1/batch.js";
 import { QuotaStatus } from "../../quota/v1/quota.js";
 import { LeaseName, MovedVersion, Place, Reclaim, ShardCommand, Span } from "../../shard/v1/state.js";
+import { FindRevisionRequest, ListChangesRequest } from "../../trail/v1/trail.js";
 import { SpaceResponse, TrafficResponse } from "../../usage/v1/usage.js";
 
 export const protobufPackage = "synod.group.v1";
@@ -156,6 +157,10 @@ export interface GroupRequest {
     | //
     /** Returns a UsagePart with only the quotas, after a read barrier. */
     { $case: "quotas"; value: boolean }
+    | //
+    /** The next two return the response of synod.trail.v1.TrailService from the trail of the receiver. They are also sent within a group. */
+    { $case: "trailChanges"; value: TrailQuery }
+    | { $case: "trailTime"; value: FindRevisionRequest }
     | undefined;
 }
 
@@ -167,6 +172,15 @@ export interface GroupRequest_Enrolment {
   isTrial: boolean;
   /** Present if the cluster takes the place of a lost group. */
   reclaim?: Reclaim | undefined;
+}
+
+/** TrailQuery is a request whose permissions are checked. */
+export interface TrailQuery {
+  request:
+    | ListChangesRequest
+    | undefined;
+  /** The selected keys that the client may read, in order. */
+  spans: Span[];
 }
 
 /** UsageQuery is a request of synod.usage.v1.UsageService whose permissions are checked. */
@@ -918,6 +932,12 @@ export const GroupRequest: MessageFns<GroupRequest> = {
       case "quotas":
         writer.uint32(112).bool(message.kind.value);
         break;
+      case "trailChanges":
+        TrailQuery.encode(message.kind.value, writer.uint32(122).fork()).join();
+        break;
+      case "trailTime":
+        FindRevisionRequest.encode(message.kind.value, writer.uint32(130).fork()).join();
+        break;
     }
     return writer;
   },
@@ -1047,6 +1067,22 @@ export const GroupRequest: MessageFns<GroupRequest> = {
             message.kind = { $case: "quotas", value: reader.bool() };
             continue;
           }
+          case 15: {
+            if (tag !== 122) {
+              break;
+            }
+
+            message.kind = { $case: "trailChanges", value: TrailQuery.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 16: {
+            if (tag !== 130) {
+              break;
+            }
+
+            message.kind = { $case: "trailTime", value: FindRevisionRequest.decode(reader, reader.uint32()) };
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1124,6 +1160,63 @@ export const GroupRequest_Enrolment: MessageFns<GroupRequest_Enrolment> = {
             }
 
             message.reclaim = Reclaim.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseTrailQuery(): TrailQuery {
+  return { request: undefined, spans: [] };
+}
+
+export const TrailQuery: MessageFns<TrailQuery> = {
+  encode(message: TrailQuery, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.request !== undefined) {
+      ListChangesRequest.encode(message.request, writer.uint32(10).fork()).join();
+    }
+    for (const v of message.spans) {
+      Span.encode(v!, writer.uint32(18).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): TrailQuery {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseTrailQuery();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.request = ListChangesRequest.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.spans.push(Span.decode(reader, reader.uint32()));
             continue;
           }
         }

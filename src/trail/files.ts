@@ -1,0 +1,109 @@
+/** Finds the files of a trail, and the point at which the last one ends. */
+
+import type { Slot } from '../replicated-log/ids.js';
+import { bufferOf } from '../runtime/bytes.js';
+import type { Disk, DiskFile } from '../storage/disk.js';
+import { headOf, lineStart, markOf, newline, parseLine, type Head } from './lines.js';
+
+export interface TrailFile {
+  readonly name: string;
+  readonly number: number;
+  /** Undefined if the file is damaged. */
+  readonly head: Head | undefined;
+  /** Of its complete lines. */
+  readonly bytes: number;
+}
+
+/** What the files have. A crash can leave only the first lines of a slot, which the replay completes. */
+export interface Position {
+  readonly nextSlot: Slot;
+  /** The lines of `nextSlot` that are written. */
+  readonly lineCount: number;
+  /** The last revision whose lines are all written. */
+  readonly revision: number;
+}
+
+const namePattern = /^trail-(\d{10})\.jsonl$/;
+const headLimitBytes = 1024;
+
+export const nameOf = (number: number): string => `trail-${String(number).padStart(10, '0')}.jsonl`;
+
+export async function withFile<Value>(
+  disk: Disk,
+  name: string,
+  use: (file: DiskFile) => Promise<Value>,
+): Promise<Value> {
+  const file = await disk.open(name);
+  try {
+    return await use(file);
+  } finally {
+    await file.close();
+  }
+}
+
+export const readStart = (disk: Disk, name: string, bytes: number): Promise<Buffer> =>
+  withFile(disk, name, async (file) => bufferOf(await file.read(0, bytes)));
+
+function describe(disk: Disk, name: string): Promise<TrailFile> {
+  return withFile(disk, name, async (file) => ({
+    name,
+    number: Number(namePattern.exec(name)?.[1]),
+    head: headOf(parseLine(bufferOf(await file.read(0, headLimitBytes)), 0)),
+    bytes: await file.size(),
+  }));
+}
+
+/** Cuts what a crash has left incomplete, and returns the rest. After a power cut, any sector since the last sync can be zeros. */
+function cutTornEnd(disk: Disk, { name, bytes }: TrailFile): Promise<Buffer> {
+  return withFile(disk, name, async (file) => {
+    const content = bufferOf(await file.read(0, bytes));
+    const hole = content.indexOf(0);
+    const end = lineStart(content, hole < 0 ? content.length : hole);
+    if (end < bytes) await file.truncate(end);
+    await file.datasync();
+    return content.subarray(0, end);
+  });
+}
+
+function positionIn(content: Buffer): Position | undefined {
+  let last: Position | undefined;
+  for (let start = content.length; start > 0;) {
+    start = lineStart(content, start - 1);
+    const line = parseLine(content, start);
+    const mark = markOf(line);
+    if (line === undefined || mark === undefined) continue;
+    const { slot, revision } = mark;
+    if (line['type'] !== 'change') return last ?? { nextSlot: slot + 1, lineCount: 0, revision };
+    if (last !== undefined && slot !== last.nextSlot) return last;
+    last ??= { nextSlot: slot, lineCount: 0, revision: line['continues'] === true ? revision - 1 : revision };
+    last = { ...last, lineCount: last.lineCount + 1 };
+  }
+  return last;
+}
+
+export interface FoundFiles {
+  /** Oldest first. */
+  readonly files: TrailFile[];
+  /** Undefined without a usable file. */
+  readonly end:
+    | { readonly position: Position; readonly directory: string; readonly logFrame: number }
+    | undefined;
+}
+
+export async function recoverFiles(disk: Disk): Promise<FoundFiles> {
+  const files: TrailFile[] = [];
+  for (const name of await disk.list()) if (namePattern.test(name)) files.push(await describe(disk, name));
+  for (let last = files.pop(); last !== undefined; last = files.pop()) {
+    const content = await cutTornEnd(disk, last);
+    if (content.includes(newline)) {
+      files.push({ ...last, bytes: content.length });
+      await disk.syncDirectory();
+      const position = positionIn(content);
+      const lastMark = lineStart(content, Math.max(0, content.lastIndexOf('"type":"mark"')));
+      const logFrame = markOf(parseLine(content, lastMark))?.logFrame ?? 0;
+      return { files, end: last.head && position && { position, directory: last.head.directory, logFrame } };
+    }
+    await disk.remove(last.name);
+  }
+  return { files, end: undefined };
+}

@@ -1,0 +1,185 @@
+/**
+ * The lines of a trail; docs/audit-trail.md describes their fields. Each is a JSON object that begins with `time` and `type`. A quote
+ * within a name or a key is escaped, so a search for `"key":"` finds only that field, and no line has a zero byte.
+ */
+
+import { isUtf8 } from 'node:buffer';
+import type { Change, ChangedKey, KeyRange } from '../../gen/synod/trail/v1/trail.js';
+import type { Caller } from '../replicated-log/authors-wire.js';
+import type { Slot } from '../replicated-log/ids.js';
+import { fromBinaryString } from '../runtime/bytes.js';
+import { printable } from '../runtime/printable.js';
+
+export const newline = 0x0a;
+
+/** Fields that are undefined are left out. */
+export type Fields = Readonly<Record<string, unknown>>;
+
+export const gapReasons = [
+  'start',
+  'restore',
+  'migration',
+  'state-version',
+  'snapshot',
+  'overflow',
+  'crash',
+] as const;
+export type GapReason = (typeof gapReasons)[number];
+
+export const timeText = (timeMs: number): string => new Date(timeMs).toISOString();
+
+const json = (value: unknown): string => printable(JSON.stringify(value));
+
+export const lineOf = (timeMs: number, type: string, fields: Fields): string =>
+  `${json({ time: timeText(timeMs), type, ...fields })}\n`;
+
+/** The fields without braces, each after a comma. */
+export function fieldsText(fields: Fields): string {
+  const text = json(fields).slice(1, -1);
+  return text === '' ? '' : `,${text}`;
+}
+
+export const callerFields = (caller: Caller | undefined): Fields => ({
+  user: caller?.user === '' ? undefined : caller?.user,
+  address: caller?.address,
+});
+
+/** Invalid UTF-8 is replaced in the text, so a second field then has the bytes. */
+export function bytesFields(name: string, binary: string | undefined): Fields {
+  if (binary === undefined) return {};
+  const bytes = fromBinaryString(binary);
+  return {
+    [name]: bytes.toString(),
+    [`${name}Base64`]: isUtf8(bytes) ? undefined : bytes.toString('base64'),
+  };
+}
+
+const needsEscape = /[^ !#-[\]-~]/;
+
+export const keyField = (key: string): string =>
+  needsEscape.test(key) ? fieldsText(bytesFields('key', key)).slice(1) : `"key":"${key}"`;
+
+/** A text as it stands between the quotes of a line. */
+export const escaped = (text: string): string => json(text).slice(1, -1);
+
+/** Returns bytes that each line with such a key has. */
+export function keyNeedle(key: Buffer, isPrefix: boolean): Buffer {
+  if (!isPrefix) return Buffer.from(`"key":"${escaped(key.toString())}"`);
+  // A prefix can end within a character.
+  const certain = isUtf8(key)
+    ? key
+    : key.subarray(
+        0,
+        key.findIndex((byte) => byte >= 0x80),
+      );
+  return Buffer.from(`"key":"${escaped(certain.toString())}`);
+}
+
+/** Of a large change. It begins with a rare letter, for which a search is fast. */
+export const rangeNeedle = Buffer.from('Range":{');
+
+/** The first line of a file. A gap always begins a file, so a search finds all gaps without reading further. */
+export interface Head {
+  /** By the clock of the member. */
+  readonly timeMs: number;
+  /** The id of the data directory. */
+  readonly directory: string;
+  /** The file has what follows this slot and revision. */
+  readonly slot: Slot;
+  readonly revision: number;
+  /** See `Mark`. */
+  readonly logFrame: number;
+  /** The size of the previous file. */
+  readonly previousBytes: number;
+  /** Present if a gap ends here. It also overrides the earlier records of these revisions. */
+  readonly fromRevision: number | undefined;
+}
+
+/** Says that the trail is complete through a slot, which a slot without records could not show. */
+export interface Mark {
+  readonly slot: Slot;
+  readonly revision: number;
+  /** The write-ahead log had this frame on disk. A data directory without it has returned to an older copy. */
+  readonly logFrame: number;
+}
+
+const isFields = (value: unknown): value is Fields => typeof value === 'object' && value !== null;
+
+/** Returns undefined for a damaged line. */
+export function parseLine(content: Buffer, start: number): Fields | undefined {
+  try {
+    const value: unknown = JSON.parse(content.toString('utf8', start, content.indexOf(newline, start)));
+    return isFields(value) ? value : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** The start of the line that has a position. */
+export const lineStart = (content: Buffer, position: number): number =>
+  position === 0 ? 0 : content.lastIndexOf(newline, position - 1) + 1;
+
+const textIn = (value: unknown): string => (typeof value === 'string' ? value : '');
+const isInteger = (value: unknown): value is number => Number.isSafeInteger(value);
+const countIn = (value: unknown): number => (isInteger(value) && value > 0 ? value : 0);
+
+/** Also reads the position of a head or a change. Returns undefined for other lines. */
+export function markOf(line: Fields | undefined): Mark | undefined {
+  const { slot, revision, logFrame } = line ?? {};
+  return isInteger(slot) && isInteger(revision) ? { slot, revision, logFrame: countIn(logFrame) } : undefined;
+}
+
+export function headOf(line: Fields | undefined): Head | undefined {
+  const mark = markOf(line);
+  const { type, time, directory, previousBytes, fromRevision } = line ?? {};
+  if (mark === undefined || (type !== 'start' && type !== 'gap')) return undefined;
+  return {
+    ...mark,
+    timeMs: Date.parse(textIn(time)),
+    directory: textIn(directory),
+    previousBytes: countIn(previousBytes),
+    fromRevision: type === 'gap' ? countIn(fromRevision) : undefined,
+  };
+}
+
+function bytesIn(fields: Fields, name: string): Buffer {
+  const base64 = fields[`${name}Base64`];
+  return typeof base64 === 'string' ? Buffer.from(base64, 'base64') : Buffer.from(textIn(fields[name]));
+}
+
+const keyOf = (fields: Fields): ChangedKey => ({
+  key: bytesIn(fields, 'key'),
+  kind: textIn(fields['kind']),
+  size: countIn(fields['size']),
+});
+
+const rangeOf = (fields: Fields): KeyRange => ({
+  first: bytesIn(fields, 'first'),
+  last: bytesIn(fields, 'last'),
+  count: countIn(fields['count']),
+  deleted: countIn(fields['deleted']),
+});
+
+/** Returns undefined unless the line is a valid change. */
+export function changeOf(line: Fields | undefined): Change | undefined {
+  const { time, type, revision, member, user, address, operation, lease, keys, keyRange } = line ?? {};
+  const timeMs = Date.parse(textIn(time));
+  if (type !== 'change' || !isInteger(revision) || !(timeMs >= 0)) return undefined;
+  const caller = address === undefined ? undefined : { user: textIn(user), address: textIn(address) };
+  return {
+    revision,
+    timeMs,
+    author: { caller, member: countIn(member), operation: textIn(operation), lease: textIn(lease) },
+    keys: Array.isArray(keys) ? keys.filter(isFields).map(keyOf) : [],
+    range: isFields(keyRange) ? rangeOf(keyRange) : undefined,
+  };
+}
+
+export type Stamp = Pick<Change, 'timeMs' | 'revision'>;
+
+/** The time and the revision of each change, without parsing the rest of its line. */
+export function* stampsIn(content: Buffer): Generator<Stamp> {
+  const pattern = /^\{"time":"(.{24})","type":"change","slot":\d+,"revision":(\d+),/gm;
+  for (const [, time = '', revision] of content.toString('latin1').matchAll(pattern))
+    yield { timeMs: Date.parse(time), revision: Number(revision) };
+}
