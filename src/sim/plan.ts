@@ -34,6 +34,8 @@ export interface SimulationOptions {
   readonly enablesAuth?: boolean | undefined;
   /** Whether prefixes get quotas. Default: in a quarter of the seeds. */
   readonly setsQuotas?: boolean | undefined;
+  /** Whether the replicas keep trails. Default: in every other seed. */
+  readonly hasTrails?: boolean | undefined;
 }
 
 export interface ClientPlan {
@@ -87,6 +89,7 @@ export interface Plan {
   readonly hasImpostor: boolean;
   readonly enablesAuth: boolean;
   readonly setsQuotas: boolean;
+  readonly hasTrails: boolean;
 }
 
 const longPrefixWords = 80;
@@ -157,6 +160,8 @@ export function drawPlan(options: SimulationOptions): Plan {
     enablesAuth: engine !== 'primary-backup' && (options.enablesAuth ?? deriveSeed(seed, 'auth') % 4 === 0),
     setsQuotas:
       engine !== 'primary-backup' && (options.setsQuotas ?? deriveSeed(seed, 'prefix quotas') % 4 === 0),
+    hasTrails:
+      engine !== 'primary-backup' && !archive && (options.hasTrails ?? deriveSeed(seed, 'trails') % 2 === 0),
   };
 }
 

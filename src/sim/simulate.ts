@@ -13,6 +13,7 @@ import { Impostor } from './faults/impostor.js';
 import { Nemesis } from './faults/nemesis.js';
 import { Guest } from './guest.js';
 import { LockClients } from './lock-clients.js';
+import { SentWrites } from './monitors/sent-writes.js';
 import { repeatedWrite, splitHistory } from './periods.js';
 import { drawPlan, type Plan, type SimulationOptions } from './plan.js';
 import { QuotaClient } from './quotas/client.js';
@@ -274,6 +275,12 @@ class Run {
     await this.#runUntil(() => (reading.isDone() ? undefined : 'not every key can be read'), livenessLimitMs);
     const stillLive = () => live.filter(({ retiredReason }) => retiredReason === undefined);
     await this.#runUntil(() => this.#cluster.unconvergedReason(stillLive()), livenessLimitMs);
+    if (this.#plan.hasTrails)
+      await this.#runUntil(
+        () =>
+          this.#cluster.areTrailsChecked?.(stillLive()) === false ? 'a trail is still behind' : undefined,
+        livenessLimitMs,
+      );
   }
 
   /** Restarts servers that stopped themselves, periodically. */
@@ -364,6 +371,7 @@ function newCluster(simulation: Simulation, plan: Plan, hooks: ClusterHooks): Si
     replicaCount: plan.replicas,
     reads: 'barrier',
     onRestored,
+    sentWrites: plan.hasTrails ? new SentWrites() : undefined,
     impostor: plan.hasImpostor
       ? new Impostor({ random: simulation.randomFor('impostor'), counters: simulation.counters, isActive })
       : undefined,

@@ -20,6 +20,7 @@ import { reportedVoteMutants } from './reported-votes.js';
 import { requestQueueMutants } from './request-queue.js';
 import { shardMutants } from './shards.js';
 import { stateFileMutants } from './state-file.js';
+import { trailMutants } from './trail.js';
 import { upgradeMutants } from './upgrades.js';
 import { versionedStoreMutants } from './versioned-store.js';
 
@@ -48,4 +49,5 @@ export const mutants: readonly Mutant[] = [
   ...operationMutants,
   ...archiveMutants,
   ...quotaMutants,
+  ...trailMutants,
 ];

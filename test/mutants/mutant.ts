@@ -32,6 +32,8 @@ export interface Mutant {
   readonly enablesAuth?: boolean;
   /** Whether prefixes get quotas in every seed; by default in none. */
   readonly setsQuotas?: boolean;
+  /** Whether the replicas keep trails in every seed; by default in none. */
+  readonly hasTrails?: boolean;
   /** Runs in place of random faults. */
   readonly scenario?: keyof typeof memberScenarios | keyof typeof groupScenarios;
   /** A test file that runs in place of the simulation, for instance `state/sessions`. */

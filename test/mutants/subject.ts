@@ -57,6 +57,7 @@ async function runSeed(mutant: Mutant, seed: number) {
     changesMembers,
     enablesAuth: mutant.enablesAuth ?? false,
     setsQuotas: mutant.setsQuotas ?? false,
+    hasTrails: mutant.hasTrails ?? false,
     hasTrace: false,
   }).then(
     ({ verdict }) => (verdict.kind === 'failed' ? verdict : undefined),

@@ -36,6 +36,11 @@ export class ApiTransport {
     private readonly user: SimulatedUser = 'application',
   ) {}
 
+  /** The transport also stands for the connection of its calls. */
+  get remoteAddress(): string {
+    return this.ends.from;
+  }
+
   unary<Request, Response>(stub: Stub<Request, Response>): Call<Request, Response> {
     return this.remote(nameOf(stub), (request, context) =>
       this.ends.api().table.call(stub, request, context),

@@ -1,11 +1,13 @@
 import { AccessControl } from '../../api/access/access-control.js';
+import type { MethodContext, StreamContext } from '../../api/call/context.js';
+import type { StreamHandler } from '../../rpc/handlers.js';
 import { KeySet } from '../../state/auth/key-set.js';
 import { hashToken, Policy, type User } from '../../api/access/policy.js';
 import { StoredUsers } from '../../api/access/stored-users.js';
 import type { Tokens } from '../../api/access/tokens.js';
 import type { ConnectToGroup } from '../../api/shards/links.js';
 import { storeMethods } from '../../api/store-methods.js';
-import { MethodTable } from '../../api/table.js';
+import { MethodTable, type Stub } from '../../api/table.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { Clock } from '../../runtime/clock.js';
 import type { Random } from '../../runtime/random.js';
@@ -48,9 +50,35 @@ const toleratedTimeouts = 60;
 /** Share of watch responses that the transport does not accept at once, and the longest time until it does. */
 const slowResponses = { share: 0.2, limitMs: 50 } as const;
 
+class ObservedTable extends MethodTable {
+  onRequest: ((path: string, request: unknown, context: MethodContext) => void) | undefined;
+
+  override call<Request, Response>(
+    stub: Stub<Request, Response>,
+    request: Request,
+    context: MethodContext,
+  ): Promise<Response> {
+    this.onRequest?.(stub.path, request, context);
+    return super.call(stub, request, context);
+  }
+
+  override open<Request, Response>(
+    stub: Stub<Request, Response>,
+    send: (response: Response, onSent?: () => void) => void,
+    context: StreamContext,
+  ): StreamHandler<Request> {
+    const handler = super.open(stub, send, context);
+    const onMessage = (request: Request): void => {
+      this.onRequest?.(stub.path, request, context);
+      handler.onMessage(request);
+    };
+    return { ...handler, onMessage };
+  }
+}
+
 /** The API of a simulated server: the methods that a real one mounts, with access control. */
 export class SimulatedApi {
-  readonly table: MethodTable;
+  readonly table: ObservedTable;
 
   constructor(
     readonly replica: ServiceBackend,
@@ -64,7 +92,7 @@ export class SimulatedApi {
     const schemes = { clients: 'http', peers: 'http' } as const;
     const etcd = hasEtcd ? { clock, random, schemes, watches, toleratedTimeouts } : undefined;
     const { methods, peerMethods } = storeMethods({ replica, access, etcd, connectToGroup });
-    this.table = new MethodTable([...methods, ...peerMethods], access);
+    this.table = new ObservedTable([...methods, ...peerMethods], access);
   }
 
   /** Calls `onSent` when the transport has accepted a response of a stream. */

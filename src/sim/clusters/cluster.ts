@@ -77,6 +77,8 @@ export interface SimulatedCluster {
   checkInvariants(machine: Machine): void;
   /** Why these machines have not converged to one state; undefined once they have. */
   unconvergedReason(machines: readonly Machine[]): string | undefined;
+  /** Begins to check the trails on these machines. To be called again until it returns true. */
+  areTrailsChecked?(machines: readonly Machine[]): boolean;
   /** Adds the counters that are known only at the end. */
   recordFinalCounters(): void;
 }

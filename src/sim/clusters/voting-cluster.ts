@@ -35,6 +35,9 @@ import { VotingPeriod, type VotingPeriodOptions } from './voting-period.js';
 /** Small enough for compactions of the history within a run. */
 const history = { historyLimits: { historyBytes: 8000, chunkBytes: 500 }, usedHistoryLimitBytes: 12_000 };
 
+/** Files rotate often, and a disk in trouble fills the queue. No file is deleted, so that all records are checked. */
+const trailLimits = { limitBytes: Infinity, fileBytes: 8000, queueBytes: 24_000 };
+
 /** Short enough for several changes within a run. */
 const shortDistanceSlots = 20;
 
@@ -108,8 +111,9 @@ export class VotingCluster implements SimulatedCluster, Operator {
           if (process.state === 'ended') return;
           const random = this.#simulation.randomFor(`store of ${process.name}`);
           const connect = this.#options.group?.connectFrom(machine.host, process);
-          const { enablesAuth } = this.#options;
+          const { enablesAuth, sentWrites } = this.#options;
           const api = new SimulatedApi(running.replica, true, process.clock, random, connect, enablesAuth);
+          api.table.onRequest = sentWrites?.onRequest;
           host.running = { ...running, process, api };
           // Without its directory, a replica begins with a state that the cluster never had.
           // The learner in its place can be the first to apply a change.
@@ -298,6 +302,14 @@ export class VotingCluster implements SimulatedCluster, Operator {
     return differenceBetween(machines.map((machine) => this.#hostOf(machine)));
   }
 
+  areTrailsChecked(machines: readonly Machine[]): boolean {
+    const isChecked = (machine: Machine): boolean => {
+      const replica = this.replicaOn(machine);
+      return replica === undefined || this.#period.trails?.isChecked(machine, replica) !== false;
+    };
+    return machines.map(isChecked).every(Boolean);
+  }
+
   recordFinalCounters(): void {
     const { counters } = this.#simulation;
     counters.add('slots', this.#period.agreement.slots);
@@ -322,6 +334,7 @@ export class VotingCluster implements SimulatedCluster, Operator {
       changeDistanceSlots: this.#options.changeDistanceSlots ?? shortDistanceSlots,
       replicaAt: (name) => this.#hosts.find(({ machine }) => machine.host === name)?.id,
       impostor: this.#options.impostor,
+      sentWrites: this.#options.sentWrites,
     });
     this.#periods.push(period);
     return period;
@@ -331,11 +344,11 @@ export class VotingCluster implements SimulatedCluster, Operator {
     const { id } = host;
     const random = this.#simulation.randomFor(`process ${process.name}`);
     const directory = await this.#directory(host, process, random);
-    const { voters, applyOrder } = this.#period;
+    const { voters, applyOrder, trails } = this.#period;
     const { recording } = this.#simulation;
     recording?.add({ kind: 'member', host: host.machine.host, id, voters });
     const retire = () => this.#retire(host.machine, 'it does not take part');
-    const logger = hostLogger(host, this.#simulation, this.#period.engine.monitor, retire);
+    const logger = hostLogger(host, this.#simulation, this.#period.engine.monitor, retire, trails);
     const settings: ReplicaSettings = {
       members: this.#members,
       ...(host.joined && { knownMembers: host.joined.cluster.members }),
@@ -350,6 +363,7 @@ export class VotingCluster implements SimulatedCluster, Operator {
       usedHistoryLimitBytes: this.#options.usedHistoryLimitBytes ?? history.usedHistoryLimitBytes,
       changeDistanceSlots: this.#options.changeDistanceSlots ?? shortDistanceSlots,
       directory,
+      trail: trails && { ...trailLimits, disk: host.machine.disk },
       rebuild: false,
       stateMemoryBytes: this.#options.stateMemoryBytes,
       diskQueueBytes: this.#options.diskQueueBytes,

@@ -5,6 +5,7 @@ import type { Machine } from '../core/machine.js';
 import type { SimulatedProcess } from '../core/process.js';
 import type { Simulation } from '../core/simulation.js';
 import type { VotingMonitor } from '../monitors/monitor.js';
+import type { TrailMonitor } from '../monitors/trail.js';
 import type { SimulatedReplica } from './simulated-engine.js';
 import type { SimulatedApi } from './api.js';
 
@@ -65,17 +66,20 @@ export function hostLogger(
   { counters, trace }: Simulation,
   monitor: VotingMonitor,
   onSuspended: () => void,
+  trails?: TrailMonitor,
 ): Logger {
   const { id, machine } = host;
   const record = (event: LogEvent) => {
     if (event === 'snapshot-installed' || event === 'backlog-applied') host.checksUntilStateCheck = 0;
     if (event === 'replica-suspended') onSuspended();
+    trails?.onEvent(machine, event);
     counters.add(event);
     trace?.add(`${machine.host} logs ${event}`);
   };
   return {
     debug: (event, _message, details = {}) => {
       monitor.onEvent(id, event, details);
+      trails?.onEvent(machine, event);
       if (event === 'leadership' && details['kind'] === 'leading') counters.add('elections');
       else if (event === 'submitted') counters.add('batches submitted to a leader');
       else if (event === 'floor-synced') counters.add('log cuts');

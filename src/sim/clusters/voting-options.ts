@@ -9,6 +9,7 @@ import type { SessionParameters } from '../../state/limits.js';
 import type { LogLimits } from '../../replica/snapshots/compactor.js';
 import type { SliceLimits } from '../../runtime/time-slices.js';
 import type { Impostor } from '../faults/impostor.js';
+import type { SentWrites } from '../monitors/sent-writes.js';
 
 /** Makes a cluster one of several groups. */
 export interface GroupOptions {
@@ -47,4 +48,6 @@ export interface VotingClusterOptions extends Pick<
   /** See R17. Default: far less than in production, which also limits the slots in flight. */
   readonly changeDistanceSlots?: number;
   readonly group?: GroupOptions;
+  /** With it, the replicas keep trails, which are compared with it. */
+  readonly sentWrites?: SentWrites | undefined;
 }

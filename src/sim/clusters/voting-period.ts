@@ -7,7 +7,9 @@ import type { Impostor } from '../faults/impostor.js';
 import { AgreementMonitor } from '../monitors/agreement.js';
 import { ApplyOrder } from '../monitors/apply-order.js';
 import { QuotaMonitor } from '../monitors/quota.js';
+import type { SentWrites } from '../monitors/sent-writes.js';
 import { StoreChanges } from '../monitors/store-changes.js';
+import { TrailMonitor } from '../monitors/trail.js';
 import { Voters } from '../monitors/voters.js';
 import type { Period } from '../periods.js';
 import { newSimulatedEngine, type SimulatedEngine } from './simulated-engine.js';
@@ -24,6 +26,7 @@ export interface VotingPeriodOptions extends Pick<Period, 'initial' | 'revisionB
   /** The replicas start from copies of disks. The monitors have not seen the votes on those, so they cannot judge agreement. */
   readonly isCopy?: boolean;
   readonly impostor?: Impostor | undefined;
+  readonly sentWrites?: SentWrites | undefined;
 }
 
 /** One cluster of a `VotingCluster`, with its monitors. */
@@ -37,12 +40,15 @@ export class VotingPeriod implements Period {
   readonly storeChanges: StoreChanges;
   readonly engine: SimulatedEngine;
   readonly agreement: AgreementMonitor;
+  readonly trails: TrailMonitor | undefined;
   readonly #quota: QuotaMonitor;
 
   constructor(simulation: Simulation, options: VotingPeriodOptions) {
     const { initial, clusterId, engine, members, changeDistanceSlots, replicaAt, impostor } = options;
     this.beginMs = simulation.time.nowMs;
     this.storeChanges = new StoreChanges(() => simulation.time.nowMs);
+    this.trails = options.sentWrites && new TrailMonitor(simulation, options.sentWrites);
+    if (this.trails !== undefined) this.storeChanges.applied.add(this.trails.onChange);
     this.#quota = new QuotaMonitor(simulation);
     this.initial = initial;
     this.revisionBump = options.revisionBump ?? 0;

@@ -29,6 +29,7 @@ import type { Machine } from '../core/machine.js';
 import type { SimulatedProcess } from '../core/process.js';
 import type { Simulation } from '../core/simulation.js';
 import { ApplyOrder } from '../monitors/apply-order.js';
+import { SentWrites } from '../monitors/sent-writes.js';
 import type { Period } from '../periods.js';
 import type { Plan } from '../plan.js';
 import { Informer } from './informer.js';
@@ -54,6 +55,7 @@ export class ShardedCluster implements SimulatedCluster, Activity {
   readonly #recorder: StoreRecorder;
   readonly #applyOrder = new ApplyOrder();
   readonly #healed = new Cancellation();
+  readonly #sentWrites = new SentWrites();
   #slots = 0;
   #runningClients = 0;
 
@@ -133,6 +135,10 @@ export class ShardedCluster implements SimulatedCluster, Activity {
     this.#groupOf(machine)?.checkInvariants(machine);
   }
 
+  areTrailsChecked(machines: readonly Machine[]): boolean {
+    return machines.map((machine) => this.#groupOf(machine)?.areTrailsChecked([machine])).every(Boolean);
+  }
+
   unconvergedReason(machines: readonly Machine[]): string | undefined {
     if (this.simulation.counters.of('shard-task-failed') > 0)
       return 'a task for shards has thrown an unexpected error';
@@ -196,6 +202,7 @@ export class ShardedCluster implements SimulatedCluster, Activity {
     let lastSlot = -1;
     const cluster = new VotingCluster(this.simulation, {
       ...{ ...this.plan, engine: this.engine, replicaCount: this.plan.replicas, reads: 'barrier' },
+      sentWrites: this.plan.hasTrails ? this.#sentWrites : undefined,
       group: {
         namePrefix: `group-${number}-`,
         pieceBytes: 4000 << (this.plan.seed % 4),
