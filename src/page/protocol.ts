@@ -111,6 +111,12 @@ export type KeyRow = { readonly key: Binary; readonly depth: number } & (
   | { readonly kind: 'folder'; readonly count: number; readonly hasMore: boolean }
 );
 
+/** From the audit trail; empty if it has no record. Only an administrator gets the author. */
+export interface ChangeView {
+  readonly timeMs?: number;
+  readonly by?: string;
+}
+
 export interface KeyDetail {
   readonly key: Binary;
   /** The start of the value, if `valueBytes` is larger. */
@@ -277,6 +283,7 @@ export interface Calls {
   readonly login: [{ readonly name: string; readonly password: string }, { readonly token: string }];
   readonly shards: [object, ShardsView];
   readonly space: [{ readonly prefix: Binary }, SpaceView];
+  readonly change: [{ readonly key: Binary; readonly revision: number }, ChangeView];
   readonly traffic: [{ readonly prefix: Binary }, TrafficView];
   readonly dev: [DevAction, object];
   readonly group: [GroupAction, object];

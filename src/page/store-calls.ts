@@ -8,7 +8,16 @@ import type { ServiceBackend } from '../replica/service-backend.js';
 import { isLoopback } from '../rpc/address.js';
 import { CallError, toCallError } from '../rpc/call-error.js';
 import { binary } from './binary.js';
-import type { KeyWrite, ShardsView, SpaceView, StoreView, TrafficView, Written } from './protocol.js';
+import { changeView } from './change-view.js';
+import type {
+  ChangeView,
+  KeyWrite,
+  ShardsView,
+  SpaceView,
+  StoreView,
+  TrafficView,
+  Written,
+} from './protocol.js';
 import { shardsView } from './shards-view.js';
 import { PageError, parseBody } from './site.js';
 import { StoreReader, type Rights } from './store-view.js';
@@ -137,6 +146,9 @@ export class StoreCalls {
 
   readonly traffic = (body: unknown, request: IncomingMessage): Promise<TrafficView> =>
     trafficView(this.table, body, { ...credentialsOf(request), signal: AbortSignal.timeout(usageLimitMs) });
+
+  readonly change = (body: unknown, request: IncomingMessage): Promise<ChangeView> =>
+    changeView(this.table, body, { ...credentialsOf(request), signal: AbortSignal.timeout(usageLimitMs) });
 
   readonly write = async (body: unknown, request: IncomingMessage): Promise<Written> => {
     const write = parseBody(keyWrite, body);

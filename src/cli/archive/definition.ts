@@ -76,6 +76,7 @@ export const historyDefinition = (): CommandDefinition => ({
       'backup directory with the archive, for times and compacted revisions',
     ),
     historyOption(),
+    new Option('--by <author>', 'only changes by this user, address, or user@address; needs an audit trail'),
     valueOption('--before <revision>', 'only changes before this revision', parseRevision),
     valueOption('--limit <count>', 'number of lines', integer(1, 10_000)).default(50),
   ],
@@ -103,7 +104,7 @@ export const undoDefinition = (): CommandDefinition => ({
     ).makeOptionMandatory(),
     new Option(
       '--archive <directory>',
-      'backup directory with the archive, for a time or a compacted revision',
+      'backup directory with the archive, for a compacted revision, or a time without a trail',
     ),
     historyOption(),
     valueOption(

@@ -16,7 +16,7 @@ export interface HistoryLine {
 const massDeletionRevisions = 10;
 const pauseMs = 10_000;
 
-function commonPrefix(one: string, other: string): string {
+export function commonPrefix(one: string, other: string): string {
   let length = 0;
   while (length < one.length && one[length] === other[length]) length += 1;
   return one.slice(0, length);
@@ -40,12 +40,18 @@ export class HistoryLines {
   constructor(
     private readonly limit: number,
     private readonly timeOf: (revision: number) => number | undefined,
+    /** Deletions of different authors stay in different lines. */
+    private readonly authorOf: (revision: number) => string = () => '',
   ) {}
 
   add({ key, revision, version, valueBytes }: KeyChange): void {
-    if (this.#deletion?.revision !== revision) this.#endRevision();
     const kind = version === 0 ? 'delete' : version === 1 ? 'create' : 'update';
-    const line: HistoryLine = { kind, key, keyCount: 1, valueBytes, revision, lastRevision: revision };
+    this.addLine({ kind, key, keyCount: 1, valueBytes, revision, lastRevision: revision });
+  }
+
+  addLine(line: HistoryLine): void {
+    const { kind, revision } = line;
+    if (this.#deletion?.revision !== revision) this.#endRevision();
     if (kind === 'delete') this.#deletion = this.#deletion ? joined(this.#deletion, line) : line;
     else {
       this.#runLength = 0;
@@ -66,7 +72,9 @@ export class HistoryLines {
     const deletion = this.#deletion;
     if (deletion === undefined) return;
     this.#deletion = undefined;
-    const previousMs = this.timeOf(this.#lines.at(-1)?.lastRevision ?? 0) ?? Infinity;
+    const previous = this.#lines.at(-1)?.lastRevision ?? 0;
+    const previousMs = this.timeOf(previous) ?? Infinity;
+    if (this.authorOf(previous) !== this.authorOf(deletion.revision)) this.#runLength = 0;
     if ((this.timeOf(deletion.revision) ?? 0) - previousMs > pauseMs) this.#runLength = 0;
     this.#runLength += 1;
     this.#lines.push(deletion);

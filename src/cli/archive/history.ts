@@ -1,9 +1,11 @@
-/** Lists the changes of keys from the archive, and from the cluster where the archive has none. */
+/** Lists the changes of keys from the trail, else from the archive, and else from the cluster. */
 
+import type { Author, Change } from '../../../gen/synod/trail/v1/trail.js';
 import { fromBinaryString } from '../../runtime/bytes.js';
 import { checkInterruption } from '../../runtime/errors.js';
 import { printable } from '../../runtime/printable.js';
 import { ArchivedChanges, type Revisions } from '../../backup/archive/changes.js';
+import { authorText } from '../../status/author.js';
 import type { ClientFlags } from '../client.js';
 import { wrongUsage, type ExitCode } from '../errors.js';
 import { formatSize } from '../format.js';
@@ -12,18 +14,21 @@ import { keyFields, keyText, refused } from '../shards/calls.js';
 import { fileFailure } from '../snapshot/commands.js';
 import { printResult, type Terminal } from '../terminal.js';
 import { HistoryLines, type HistoryLine } from './history-lines.js';
+import { mergeChanges } from './history-merge.js';
 import { readLiveChanges, type ChangeSink } from './history-watch.js';
 import { binaryOf } from '../../backup/key-states.js';
 import { chooseHistory, isLive, liveHistory } from './live-history.js';
 import { openArchive } from './moment.js';
 import { presentRevision } from './present.js';
 import { formatTime } from './time.js';
+import { readTrail, type RecordedChanges } from './trail.js';
 
 interface HistoryFlags extends ClientFlags {
   readonly prefix?: boolean;
   readonly archive?: string;
   readonly history?: string;
   readonly before?: number;
+  readonly by?: string;
   readonly limit: number;
 }
 
@@ -59,25 +64,60 @@ async function sourcesOf(flags: HistoryFlags, terminal: Terminal): Promise<Sourc
   return { archived: new ArchivedChanges(history.stretches), readsLive };
 }
 
-function tableOf(lines: readonly HistoryLine[], archived: ArchivedChanges | undefined): string {
-  const rows = lines.map(({ revision, lastRevision, kind, key, keyCount, valueBytes }) => {
-    const timeMs = archived?.timeOf(revision);
-    const name = keyText(fromBinaryString(key));
-    return [
-      revision === lastRevision ? `${revision}` : `${revision}-${lastRevision}`,
-      timeMs === undefined ? '-' : formatTime(timeMs),
-      kind,
-      kind === 'delete' ? '-' : formatSize(valueBytes),
-      keyCount === 1 ? name : `${keyCount} keys with the prefix ${name}`,
-    ];
-  });
-  const table = [['REVISION', 'TIME', 'KIND', 'SIZE', 'KEY'], ...rows];
-  return joinLines(alignColumns(archived ? table : table.map((row) => row.toSpliced(1, 1))));
+/** What is known of a revision beside its changes. */
+interface Origins {
+  readonly timeOf: (revision: number) => number | undefined;
+  /** Undefined without a trail. */
+  readonly records: ReadonlyMap<number, Change> | undefined;
 }
 
-function jsonOf(line: HistoryLine, archived: ArchivedChanges): object {
+/** A client without the role root gets no authors. */
+function byText(record: Change | undefined): string {
+  if (record === undefined) return 'unknown';
+  return record.author === undefined ? '-' : printable(authorText(record.author));
+}
+
+type Column = 'REVISION' | 'TIME' | 'BY' | 'KIND' | 'SIZE' | 'KEY';
+
+/** A script can count on the places of the columns that it gets without a trail, so only a terminal has the new ones between them. */
+function columnsOf(hasArchive: boolean, hasTrail: boolean, { isOutputTerminal }: Terminal): Column[] {
+  const all: Column[] = ['REVISION', 'TIME', 'BY', 'KIND', 'SIZE', 'KEY'];
+  const usual = all.filter((column) => column !== 'BY' && (hasArchive || column !== 'TIME'));
+  if (!hasTrail) return usual;
+  return isOutputTerminal ? all : [...usual, ...all.filter((column) => !usual.includes(column))];
+}
+
+function tableOf(
+  lines: readonly HistoryLine[],
+  columns: readonly Column[],
+  { timeOf, records }: Origins,
+): string {
+  const rows = lines.map(({ revision, lastRevision, kind, key, keyCount, valueBytes }) => {
+    const timeMs = timeOf(revision);
+    const name = keyText(fromBinaryString(key));
+    const cells: Record<Column, string> = {
+      REVISION: revision === lastRevision ? `${revision}` : `${revision}-${lastRevision}`,
+      TIME: timeMs === undefined ? '-' : formatTime(timeMs),
+      BY: byText(records?.get(revision)),
+      KIND: kind,
+      SIZE: kind === 'delete' || keyCount > 1 ? '-' : formatSize(valueBytes),
+      KEY: keyCount === 1 ? name : `${keyCount} keys with the prefix ${name}`,
+    };
+    return columns.map((column) => cells[column]);
+  });
+  return joinLines(alignColumns([[...columns], ...rows]));
+}
+
+function authorJson(author: Author | undefined): object | null {
+  if (author === undefined) return null;
+  const { caller, member, operation, lease } = author;
+  const user = caller === undefined || caller.user === '' ? null : caller.user;
+  return { user, address: caller?.address ?? null, member, operation, lease: lease || null };
+}
+
+function jsonOf(line: HistoryLine, { timeOf, records }: Origins): object {
   const { revision, lastRevision, kind, key, keyCount, valueBytes } = line;
-  const timeMs = archived.timeOf(revision);
+  const timeMs = timeOf(revision);
   const time = timeMs === undefined ? null : new Date(timeMs).toISOString();
   return {
     revision,
@@ -87,7 +127,19 @@ function jsonOf(line: HistoryLine, archived: ArchivedChanges): object {
     ...keyFields(fromBinaryString(key)),
     keys: keyCount,
     bytes: valueBytes,
+    ...(records && { by: authorJson(records.get(revision)?.author) }),
   };
+}
+
+function causeOfGaps(hasArchive: boolean, recorded: RecordedChanges | undefined): string {
+  const trail =
+    recorded?.hasShards === true
+      ? ', and the trail may lack some of their changes'
+      : ', and the trail does not list their keys';
+  const lacking = recorded === undefined ? '' : trail;
+  return hasArchive
+    ? `are not in the archive${lacking}`
+    : `are compacted${lacking}; add --archive with the backup directory`;
 }
 
 /** @throws CommandFailure */
@@ -102,43 +154,67 @@ export async function historyCommand(
   const { archived, readsLive } = await sourcesOf(flags, terminal);
   const present = readsLive ? await presentRevision([keys], flags, terminal) : archived.lastRevision;
   const toRevision = Math.min(present, (flags.before ?? Infinity) - 1);
+  const revisions = { fromRevision: firstRevision, toRevision };
 
-  const collected = new HistoryLines(flags.limit, (revision) => archived.timeOf(revision));
-  const gaps: Revisions[] = [];
-  const binaryKey = binaryOf(key);
-  const sink: ChangeSink = {
-    add: (change) => collected.add(change),
-    skip: (gap) => {
-      const adjacent = gaps.at(-1)?.toRevision === gap.fromRevision - 1 ? gaps.pop() : undefined;
-      gaps.push({ ...(adjacent ?? gap), toRevision: gap.toRevision });
-    },
+  const isByAuthor = flags.by !== undefined;
+  const request = {
+    key: Buffer.from(key),
+    isPrefix: flags.prefix === true,
+    revisions,
+    author: flags.by,
+    limit: flags.limit + 1,
   };
-  const reading = archived.read(
-    { fromRevision: firstRevision, toRevision },
-    (change) => {
-      checkInterruption(terminal.interrupted);
-      if (flags.prefix ? change.key.startsWith(binaryKey) : change.key === binaryKey) sink.add(change);
-    },
-    async (gap) =>
-      readsLive ? readLiveChanges(keys, gap, sink, flags, terminal.interrupted) : sink.skip(gap),
-  );
-  await reading.catch((error: unknown) => {
-    throw fileFailure(error, flags.archive ?? '');
-  });
+  const recorded = readsLive ? await readTrail(request, flags, terminal) : undefined;
+  if (isByAuthor && recorded === undefined)
+    throw refused('--by needs a member with an audit trail; start one with --trail-dir');
+  const records = recorded && new Map(recorded.changes.map((change) => [change.revision, change]));
+  const origins: Origins = {
+    records,
+    timeOf: (revision) => records?.get(revision)?.timeMs ?? archived.timeOf(revision),
+  };
 
-  const { lines, hasMore } = collected.finish();
+  const collected = new HistoryLines(flags.limit, origins.timeOf, (revision) =>
+    byText(records?.get(revision)),
+  );
+  const binaryKey = binaryOf(key);
+  const readOthers = (wanted: Revisions, sink: ChangeSink): Promise<void> =>
+    archived.read(
+      wanted,
+      (change) => {
+        checkInterruption(terminal.interrupted);
+        if (flags.prefix ? change.key.startsWith(binaryKey) : change.key === binaryKey) sink.add(change);
+      },
+      async (gap) =>
+        readsLive ? readLiveChanges(keys, gap, sink, flags, terminal.interrupted) : sink.skip(gap),
+    );
+  const known = recorded ?? { changes: [], gaps: [revisions], fromRevision: firstRevision, hasShards: false };
+  const gaps = await mergeChanges(collected, known, { toRevision, isByAuthor }, readOthers).catch(
+    (error: unknown) => {
+      throw fileFailure(error, flags.archive ?? '');
+    },
+  );
+
+  const { lines, hasMore: hasMoreLines } = collected.finish();
+  const hasMore = hasMoreLines || known.fromRevision > firstRevision;
   const hasArchive = flags.archive !== undefined;
-  const json = { changes: lines.map((line) => jsonOf(line, archived)), hasMore, gaps };
-  const text = lines.length === 0 ? 'no changes\n' : tableOf(lines, hasArchive ? archived : undefined);
-  const exitCode = printResult(terminal, flags, json, text);
+  const changes = lines.map((line) => jsonOf(line, origins));
+  const json = { changes, hasMore, gaps, ...(recorded && { trailGaps: recorded.gaps }) };
+  const columns = columnsOf(hasArchive, recorded !== undefined, terminal);
+  const exitCode = printResult(
+    terminal,
+    flags,
+    json,
+    lines.length === 0 ? 'no changes\n' : tableOf(lines, columns, origins),
+  );
   if (flags.json) return exitCode;
   if (hasMore) terminal.note('there are earlier changes; raise --limit, or add --before with a revision');
   const oldestShown = hasMore ? (lines.at(-1)?.revision ?? 0) : 0;
-  const cause = hasArchive
-    ? 'are not in the archive'
-    : 'are compacted; add --archive with the backup directory';
-  for (const gap of gaps)
-    if (gap.toRevision >= oldestShown)
-      terminal.note(`revisions ${gap.fromRevision} to ${gap.toRevision} ${cause}`);
+  const noteGaps = (all: readonly Revisions[], cause: string): void => {
+    for (const gap of all)
+      if (gap.toRevision >= oldestShown)
+        terminal.note(`revisions ${gap.fromRevision} to ${gap.toRevision} ${cause}`);
+  };
+  noteGaps(gaps, causeOfGaps(hasArchive, recorded));
+  if (isByAuthor) noteGaps(known.gaps, 'are not in the trail, so their authors are unknown');
   return exitCode;
 }

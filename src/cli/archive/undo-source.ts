@@ -13,6 +13,7 @@ import { momentText } from './moment.js';
 import { presentRevision } from './present.js';
 import { undoSteps, type UndoStep } from '../../backup/undo/plan.js';
 import type { Selection } from '../../backup/undo/selection.js';
+import { revisionAt } from './trail.js';
 
 export interface SourceFlags extends ClientFlags {
   readonly to: Target;
@@ -75,10 +76,20 @@ async function* withActiveNamespaces(
   if (name !== undefined) throw refusal(name, 'did not exist');
 }
 
+/** Without an archive, the trail turns a time into a revision. @throws CommandFailure */
+async function targetOf({ flags, terminal }: Context): Promise<Target> {
+  const { to, archive, history } = flags;
+  if ('revision' in to || archive !== undefined || history !== undefined) return to;
+  const revision = await revisionAt(to.timeMs, flags, terminal);
+  if (!flags.json) terminal.note(`that time is revision ${revision}`);
+  return { revision };
+}
+
 /** @throws CommandFailure, ClerkError */
 export async function readUndo(selection: Selection, context: Context): Promise<Undo> {
   const { clerk, limits, flags, terminal } = context;
-  const { to, archive, history } = flags;
+  const { archive, history } = flags;
+  const to = await targetOf(context);
   const isKept = (revision: number): Promise<boolean> => isReadableAt(revision, selection, context);
   let present = await presentRevision(selection.ranges, flags, terminal);
   // With shards, the target can be a revision of another group, which is ahead of those with the keys.

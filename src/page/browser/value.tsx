@@ -1,5 +1,5 @@
-import { useLayoutEffect, useRef, useState } from 'preact/hooks';
-import type { Binary, KeyDetail, KeyWrite } from '../protocol.js';
+import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
+import type { Binary, ChangeView, KeyDetail, KeyWrite } from '../protocol.js';
 import { counted, isText, number, toBinary, toText } from './format.js';
 import type { LoadedStore } from './use-store.js';
 import { call, Refusal } from './wire.js';
@@ -159,6 +159,29 @@ function describe({ revision, newestRevision, version, createRevision, lease }: 
   return `Revision ${number(revision)}, ${changes}${lease === undefined ? '' : `, attached to lease ${lease}`}`;
 }
 
+/** Shows nothing without a record in the audit trail. */
+function LastChange({ detail: { key, revision } }: { detail: KeyDetail }) {
+  const [change, setChange] = useState<(ChangeView & { revision: number }) | undefined>(undefined);
+  useEffect(() => {
+    let isCurrent = true;
+    void call('change', { key, revision })
+      .catch((): ChangeView => ({}))
+      .then((view) => isCurrent && setChange({ ...view, revision }));
+    return () => {
+      isCurrent = false;
+    };
+  }, [key, revision]);
+  if (change?.timeMs === undefined) return null;
+  // A key that changes all the time keeps the line of its previous revision until the next one arrives.
+  const which = change.revision === revision ? 'Changed' : `Revision ${number(change.revision)} was written`;
+  return (
+    <p class="changed">
+      {which} {new Date(change.timeMs).toLocaleString()}
+      {change.by === undefined ? '' : ` by ${change.by}`}
+    </p>
+  );
+}
+
 export function Value({ store, chosen, choose, draft, setDraft }: ValueProps) {
   const panel = useRef<HTMLDivElement>(null);
   const [answer, setAnswer] = useState<{ key: Binary | undefined; text: string; isError?: true } | undefined>(
@@ -207,6 +230,7 @@ export function Value({ store, chosen, choose, draft, setDraft }: ValueProps) {
             <code>{toText(chosen)}</code>
           </h3>
           <p>{detail ? describe(detail) : isLoaded ? 'This key does not exist.' : 'Loading…'}</p>
+          {detail && <LastChange key={chosen} detail={detail} />}
         </div>
       )}
       {draft ? (

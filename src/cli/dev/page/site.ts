@@ -103,6 +103,7 @@ export class DevSite {
         write: (body) => forward('write', body, this.#bestReplica(), credentials.tls),
         shards: (body) => forward('shards', body, this.#bestReplica(), credentials.tls),
         space: (body) => forward('space', body, this.#bestReplica(), credentials.tls),
+        change: (body) => forward('change', body, this.#bestReplica(), credentials.tls),
         traffic: (body) => forward('traffic', body, this.#bestReplica(), credentials.tls),
         group: (body) => actOnGroup(groups, body),
         dev: (body) => this.#act(parseBody(devAction, body)),
@@ -190,7 +191,7 @@ export class DevSite {
   }
 }
 
-const limitsMs = { read: 2000, shards: 3000, write: 10_000, space: 14_500, traffic: 5000 };
+const limitsMs = { read: 2000, shards: 3000, write: 10_000, space: 14_500, traffic: 5000, change: 5000 };
 
 /** Passes a call to the page of a replica, and returns its reply. @throws PageError */
 export async function forward(

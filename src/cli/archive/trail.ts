@@ -1,0 +1,95 @@
+/** Asks the audit trail of a cluster for the times and authors of changes, and for the revision at a time. */
+
+import {
+  FindRevisionResponse_Problem as Problem,
+  TrailServiceService as service,
+  type Change,
+  type ListChangesRequest,
+} from '../../../gen/synod/trail/v1/trail.js';
+import type { Revisions } from '../../backup/archive/changes.js';
+import { CallError } from '../../rpc/call-error.js';
+import type { ClientFlags } from '../client.js';
+import { wrongUsage } from '../errors.js';
+import { callAnyReplica, refusedByCluster } from '../member/calls.js';
+import { refused } from '../shards/calls.js';
+import type { Terminal } from '../terminal.js';
+import { noResponse } from './present.js';
+import { formatTime, localZone } from './time.js';
+
+/** What the trails know of the latest changes. The lists have the oldest first. */
+export interface RecordedChanges {
+  readonly changes: readonly Change[];
+  readonly gaps: readonly Revisions[];
+  /** Earlier revisions were not read. */
+  readonly fromRevision: number;
+  readonly hasShards: boolean;
+}
+
+/** Bounds the memory for a mass deletion, which is one line. */
+const keysLimit = 100_000;
+
+/** Returns undefined for a release without the service. @throws CommandFailure */
+function responseOf<Response>(
+  response: Response | CallError | undefined,
+  flags: ClientFlags,
+): Response | undefined {
+  if (response === undefined) throw noResponse(flags);
+  if (!(response instanceof CallError)) return response;
+  if (response.code === 'UNIMPLEMENTED') return undefined;
+  throw refusedByCluster(response);
+}
+
+/**
+ * Reads back until the changes have `request.limit` puts. Returns undefined if no member has a trail.
+ * @throws CommandFailure
+ */
+export async function readTrail(
+  request: ListChangesRequest & { readonly revisions: Revisions },
+  flags: ClientFlags,
+  terminal: Terminal,
+): Promise<RecordedChanges | undefined> {
+  const changes: Change[] = [];
+  const gaps: Revisions[] = [];
+  const counts = { keys: 0, puts: 0 };
+  let fromRevision = request.revisions.toRevision + 1;
+  let hasShards = false;
+  for (let { limit } = request; fromRevision > request.revisions.fromRevision; limit = 0) {
+    const next = { ...request, limit, revisions: { ...request.revisions, toRevision: fromRevision - 1 } };
+    const page = responseOf(await callAnyReplica(service.listChanges, next, flags, terminal), flags);
+    if (page === undefined || (!page.hasTrail && limit > 0)) return undefined;
+    changes.push(...page.changes);
+    gaps.push(...page.gaps);
+    hasShards ||= page.hasShards;
+    fromRevision = Math.min(page.fromRevision, fromRevision - 1);
+    for (const { keys } of page.changes) {
+      counts.keys += Math.max(1, keys.length);
+      counts.puts += keys.filter(({ kind }) => kind !== 'delete').length;
+    }
+    if (counts.puts >= request.limit || counts.keys >= keysLimit) break;
+  }
+  return { changes: changes.reverse(), gaps: gaps.reverse(), fromRevision, hasShards };
+}
+
+/** @throws CommandFailure unless a trail knows the revision at that time */
+export async function revisionAt(timeMs: number, flags: ClientFlags, terminal: Terminal): Promise<number> {
+  const request = { timeMs: Math.max(0, timeMs) };
+  const response = responseOf(await callAnyReplica(service.findRevision, request, flags, terminal), flags);
+  const time = `${formatTime(timeMs)} (${localZone()})`;
+  const advice = 'add --archive with the backup directory, or name a revision';
+  switch (response?.problem) {
+    case Problem.UNSPECIFIED:
+      return response.revision;
+    case Problem.GAP:
+      throw refused(`the trail has a gap at ${time}, or begins later; ${advice}`);
+    case Problem.CLOCKS:
+      throw refused(
+        `the clocks of the members disagree around ${time}; name a revision that \`synod history\` shows`,
+      );
+    case Problem.FUTURE:
+      throw refused(`${time} is in the future of the cluster`);
+    case Problem.SHARDS:
+      throw wrongUsage(`with shards, a time needs the archive; ${advice}`);
+    default:
+      throw wrongUsage(`a time needs the archive, or a member with --trail-dir; ${advice}`);
+  }
+}
