@@ -13,6 +13,7 @@ export interface Options {
   readonly scale: number;
   readonly dataDir: string;
   readonly page?: string;
+  readonly trail?: boolean;
 }
 
 const names = [...rowNames, 'failover', 'sick-member', 'bulk'];
@@ -84,6 +85,7 @@ export const parseOptions = (commandArguments: readonly string[]): Options =>
       180,
     )
     .option('--scale <factor>', 'shrink the data and the work, to test the benchmark itself', parseScale, 1)
+    .option('--trail', 'give each replica of this build an audit trail; "--baseline ." then shows its cost')
     .addOption(dataDirOption())
     .option('--page <file>', 'replace the results in this page', parsePage)
     .parse(commandArguments, { from: 'user' })

@@ -16,7 +16,7 @@ import { measureSyncMs } from './systems/disk.js';
 import { etcd } from './systems/etcd.js';
 import { installKubernetes } from './systems/kubernetes.js';
 import { goProgram, ownCheckout, run } from './systems/programs.js';
-import { programIn, synod } from './systems/synod.js';
+import { programIn, synod, synodWithTrails } from './systems/synod.js';
 import { Workspace } from './systems/workspace.js';
 import { selectSeries } from './workloads.js';
 
@@ -25,7 +25,7 @@ interface Part {
   readonly measure: (run: Run) => Promise<void>;
 }
 
-const { baseline, only, page, scale, seconds, dataDir } = parseOptions(process.argv.slice(2));
+const { baseline, only, page, scale, seconds, dataDir, trail } = parseOptions(process.argv.slice(2));
 const workspace = new Workspace(dataDir);
 
 const parts: readonly Part[] = [
@@ -48,7 +48,7 @@ const describeMachine = (): string =>
 
 /** Returns whether all parts have succeeded. */
 async function main(): Promise<boolean> {
-  const ownSystem = synod(workspace);
+  const ownSystem = trail ? synodWithTrails(workspace) : synod(workspace);
   const otherSystem =
     baseline === undefined ? etcd(workspace, goProgram('etcd')) : synod(workspace, 'baseline', baseline);
   const own = { ...ownSystem, ...noResults() };

@@ -27,6 +27,7 @@ export const synod = (
   name = 'Synod',
   checkout = ownCheckout,
   flagsOfFirst: readonly string[] = [],
+  hasTrails = false,
 ): System => ({
   name,
   version: versionOf(checkout),
@@ -53,6 +54,7 @@ export const synod = (
           ...(electionTimeoutMs === undefined ? [] : [`--election-timeout=${electionTimeoutMs}ms`]),
           ...tlsFlags(certificates, tlsFiles),
           ...(network === loopback ? [] : ['--insecure']),
+          ...(hasTrails ? [`--trail-dir=${join(directory, `trail-${index + 1}`)}`] : []),
           ...(index === 0 ? flagsOfFirst : []),
         ],
         network.on(index + 1),
@@ -61,3 +63,6 @@ export const synod = (
     return await untilServing({ name, processes, ports, hosts, certificates });
   },
 });
+
+export const synodWithTrails = (workspace: Workspace): System =>
+  synod(workspace, 'Synod', ownCheckout, [], true);

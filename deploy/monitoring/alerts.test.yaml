@@ -229,6 +229,33 @@ tests:
         eval_time: 20m
         exp_samples:
           - { labels: '{alertname="SynodArchiveBehind"}', value: 1 }
+  - name: trails that fail, overflow, lose records in a crash, or only begin late
+    interval: 1m
+    input_series:
+      - series: 'synod_trail_failing{job="synod",instance="full"}'
+        values: '0x9 1x60'
+      - series: 'synod_trail_gaps_total{job="synod",instance="slow",reason="overflow"}'
+        values: '0x9 1x60'
+      - series: 'synod_trail_gaps_total{job="synod",instance="crashed",reason="crash"}'
+        values: '0x9 1x60'
+      - series: 'process_start_time_seconds{job="synod",instance="crashed"}'
+        values: '0x9 600x60'
+      - series: 'synod_trail_gaps_total{job="synod",instance="new",reason="start"}'
+        values: '0x9 1x60'
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples: []
+      - expr: count by (instance) (ALERTS{alertname="SynodTrailIncomplete",alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - { labels: '{instance="full"}', value: 1 }
+          - { labels: '{instance="slow"}', value: 1 }
+          - { labels: '{instance="crashed"}', value: 1 }
+      - expr: count by (instance) (ALERTS{alertstate="firing"})
+        eval_time: 60m
+        exp_samples:
+          - { labels: '{instance="full"}', value: 1 }
   - name: a target that fails during a move
     interval: 1m
     input_series:

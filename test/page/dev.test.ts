@@ -67,6 +67,7 @@ describe('the page of synod dev', function () {
     await lock.release();
     await click(page, /^Overwrite revision/);
     await shows(page, '.value pre', 'mine');
+    await shows(page, '.value .changed', 'by 127.0.0.1');
     await click(page, /^revision \d+ theirs/);
     await shows(page, '.value pre', 'theirs');
 

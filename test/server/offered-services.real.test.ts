@@ -39,6 +39,7 @@ const ofEtcd = [
   'synod.admin.v1.ImportService',
   'synod.shard.v1.ShardService',
   'synod.usage.v1.UsageService',
+  'synod.trail.v1.TrailService',
   'synod.quota.v1.QuotaService',
   'v3lockpb.Lock',
   'v3electionpb.Election',

@@ -67,6 +67,7 @@ export const methodNames: Readonly<Record<string, readonly string[]>> = {
   'grpc.reflection.v1alpha.ServerReflection': ['ServerReflectionInfo'],
   'synod.admin.v1.ImportService': ['Apply'],
   'synod.usage.v1.UsageService': ['Space', 'Traffic'],
+  'synod.trail.v1.TrailService': ['ListChanges', 'FindRevision'],
   'synod.quota.v1.QuotaService': ['Set', 'Remove', 'List'],
   'synod.inspect.v1.InspectService': ['GetStatus'],
   'synod.kv.v1.KVService': [
@@ -273,6 +274,15 @@ export const fieldKinds: Readonly<Record<string, Readonly<Record<string, Kind>>>
   'synod.admin.v1.Permission': { type: 'number', key: 'key', end: 'end' },
   'synod.usage.v1.SpaceRequest': { prefix: 'key', depth: 'number', limit: 'number' },
   'synod.usage.v1.TrafficRequest': { prefix: 'key', depth: 'number', limit: 'number' },
+  'synod.trail.v1.ListChangesRequest': {
+    key: 'key',
+    is_prefix: 'any',
+    revisions: 'any',
+    author: 'text',
+    limit: 'number',
+  },
+  'synod.trail.v1.Revisions': { from_revision: 'revision', to_revision: 'revision' },
+  'synod.trail.v1.FindRevisionRequest': { time_ms: 'number' },
   'synod.quota.v1.SetRequest': {
     prefix: 'ruleKey',
     limit_bytes: 'number',

@@ -160,7 +160,7 @@ function endpointsFlag(addresses: readonly string[]): string {
 
 /** The load of the live page would otherwise fill a gibibyte for each replica. */
 function trailFlags(directory: string): string[] {
-  return ['--trail-dir', join(directory, 'trail'), '--trail-max-bytes', String(64 * 2 ** 20)];
+  return ['--trail-dir', join(directory, 'trail'), '--trail-max-bytes', '64MiB'];
 }
 
 export interface PrimaryBackupPlanOptions {

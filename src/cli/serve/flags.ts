@@ -212,7 +212,11 @@ export function parseTrailAge(text: string): number {
   throw new RangeError('Expected at least 1m');
 }
 
-export const parseTrailBytes = integer(leastTrailBytes, Number.MAX_SAFE_INTEGER);
+export function parseTrailBytes(text: string): number {
+  const bytes = parseSize(text);
+  if (bytes >= leastTrailBytes) return bytes;
+  throw new RangeError(`Expected at least ${formatSize(leastTrailBytes)}`);
+}
 
 const trailOptions = (): Option[] =>
   group('Audit trail options:', [
@@ -222,10 +226,10 @@ const trailOptions = (): Option[] =>
       parseDirectory,
     ).conflicts('inMemory'),
     valueOption(
-      '--trail-max-bytes <bytes>',
+      '--trail-max-bytes <size>',
       'delete the oldest files beyond this size',
       parseTrailBytes,
-    ).default(defaultTrailBytes),
+    ).default(defaultTrailBytes, formatSize(defaultTrailBytes)),
     valueOption('--trail-max-age <duration>', 'delete files that are older, such as 30d', parseTrailAge),
   ]);
 

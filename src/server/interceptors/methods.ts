@@ -15,6 +15,7 @@ import { PeerServiceService } from '../../../gen/synod/peer/v1/peer.js';
 import { QuotaServiceService } from '../../../gen/synod/quota/v1/quota.js';
 import { ShardServiceService } from '../../../gen/synod/shard/v1/shard.js';
 import { SnapshotServiceService } from '../../../gen/synod/snapshot/v1/snapshot.js';
+import { TrailServiceService } from '../../../gen/synod/trail/v1/trail.js';
 import { UsageServiceService } from '../../../gen/synod/usage/v1/usage.js';
 import { ViewServiceService } from '../../../gen/synod/view/v1/view.js';
 import { ElectionService } from '../../../gen/v3electionpb/v3election.js';
@@ -34,6 +35,7 @@ const services: readonly ServiceDefinition[] = [
     GroupServiceService,
     UsageServiceService,
     QuotaServiceService,
+    TrailServiceService,
   ],
 ];
 

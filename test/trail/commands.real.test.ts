@@ -1,0 +1,312 @@
+import { expect } from 'chai';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { AuthService, KVService, MaintenanceService } from '../../gen/etcdserverpb/rpc.js';
+import { TrailServiceService } from '../../gen/synod/trail/v1/trail.js';
+import { OptionsError, startReplica } from '../../src/server/index.js';
+import { EtcdClient, failure, put, puts, range, remove, txn } from '../api/etcd/etcd-client.js';
+import { FakeTerminal, runCommandLine } from '../cli/fake-terminal.js';
+import { flaggedCluster, type FlaggedCluster } from '../processes/flagged-cluster.js';
+import { Groups } from '../support/groups.js';
+import { rejection } from '../support/rejection.js';
+import { runClient } from '../support/run-client.js';
+import { hangLimitMs } from '../support/run-settings.js';
+import { until } from '../support/until.js';
+import { callAt, enableAuth, loggedIn, passwordOf, tokenOf } from '../support/users.js';
+import { history, linesIn, synod } from './recorded.js';
+
+/** A time between the previous change and the next. */
+async function moment(): Promise<string> {
+  await sleep(5);
+  const time = new Date().toISOString();
+  await sleep(5);
+  return time;
+}
+
+function loginFlags(directory: string, name: string): string[] {
+  const file = join(directory, `${name}.password`);
+  writeFileSync(file, passwordOf(name));
+  return ['--user', name, '--password-file', file];
+}
+
+describe('a cluster in which only replica 1 has a trail', () => {
+  let cluster: FlaggedCluster;
+  let directory: string;
+  let at: string[];
+  const revision = async () => (await cluster.client(3).range(range('any'))).header!.revision;
+  const compact = async () => {
+    await cluster.client(3).put(put('other', ''));
+    await cluster.client(3).compact({ revision: await revision(), physical: true });
+  };
+
+  before(async () => {
+    cluster = await flaggedCluster(['--bcrypt-cost', '4']);
+    directory = join(cluster.path, 'trail');
+    at = ['--endpoints', cluster.addresses[2]!];
+    await Promise.all([
+      cluster.start([1], ['--trail-dir', directory, '--bcrypt-cost', '4']),
+      cluster.start([2, 3]),
+    ]);
+  });
+  after(() => cluster.close());
+
+  it('undoes to a time without an archive, until that revision is compacted', async () => {
+    await synod('put', 'undo/a', 'good', ...at);
+    const time = await moment();
+    await synod('del', 'undo/a', ...at);
+    await synod('undo', 'undo/', '--to', time, '--yes', ...at);
+    expect(await synod('get', 'undo/a', ...at)).to.match(/^good\n?$/);
+    expect((await runClient(['undo', 'undo/', '--to', '2999-01-01 00:00', ...at])).stderr).to.include(
+      'in the future',
+    );
+    await compact();
+    expect((await runClient(['undo', 'undo/', '--to', time, ...at])).stderr).to.include('is compacted');
+  });
+
+  it('shows the time and the author of compacted changes, in columns that keep their places for scripts', async () => {
+    const client = cluster.client(2);
+    const { ID } = await client.leaseGrant({ ID: 0x694dn, TTL: 1n });
+    const beforeMs = Date.now();
+    await client.put(put('config/a', 'twelve bytes', { lease: ID }));
+    await until(
+      'the lease expires',
+      hangLimitMs,
+      async () => (await client.range(range('config/a'))).count === 0n || undefined,
+    );
+    await compact();
+    const { changes, gaps } = await history('config/', '--prefix', ...at);
+    expect(gaps).to.deep.equal([]);
+    expect(Date.parse(changes[1]!.time!)).to.be.within(beforeMs, Date.now());
+    const cells = (text: string) =>
+      text
+        .trimEnd()
+        .split('\n')
+        .map((line) =>
+          line
+            .replace(/^\d+/, 'N')
+            .replace(/\d{4}-\S+ \S+/, 'T')
+            .split(/ {2,}/),
+        );
+    expect(cells(await synod('history', 'config/a', ...at))).to.deep.equal([
+      ['REVISION', 'KIND', 'SIZE', 'KEY', 'TIME', 'BY'],
+      ['N', 'delete', '-', '"config/a"', 'T', 'expiry of lease 694d'],
+      ['N', 'create', '12B', '"config/a"', 'T', '127.0.0.1'],
+    ]);
+    const { stdout } = await runClient(
+      ['history', 'config/a', ...at],
+      Object.assign(new FakeTerminal(), { isOutputTerminal: true }),
+    );
+    expect(cells(stdout)[0]).to.deep.equal(['REVISION', 'TIME', 'BY', 'KIND', 'SIZE', 'KEY']);
+  });
+
+  it('takes the keys of a very large change from the store, and its range once that is compacted', async () => {
+    for (let start = 0; start < 10_100; start += 100) {
+      const keys = Array.from({ length: 100 }, (_, index) => `many/${start + index}`);
+      await cluster.client(1).txn(
+        txn(
+          [],
+          keys.map((key) => puts(key, '')),
+        ),
+      );
+    }
+    await cluster.client(1).deleteRange(remove('many/', 'many0'));
+    const shown = async (...words: string[]) =>
+      (await history(...words, ...at)).changes.map(
+        ({ kind, key, keys, by }) => `${kind} ${keys} ${key} ${by?.address}`,
+      );
+    expect(await shown('many/5')).to.deep.equal(['delete 1 many/5 127.0.0.1', 'create 1 many/5 127.0.0.1']);
+    expect(await shown('many/5x')).to.deep.equal([]);
+    await compact();
+    expect(await shown('many/', '--prefix', '--limit', '2')).to.deep.equal([
+      'delete 10100 many/ 127.0.0.1',
+      'create 1 many/10099 127.0.0.1',
+    ]);
+    expect((await history('many/', '--prefix', '--limit', '2500', ...at)).changes).to.have.length(2500);
+  });
+
+  describe('with authentication', () => {
+    const as = (name: string) => [...at, ...loginFlags(cluster.path, name)];
+    before(() => enableAuth(callAt(cluster.addresses[0]!)));
+
+    it('names the user of a call and of the gateway, whatever their headers claim, and shows authors only to root', async () => {
+      const address = cluster.addresses[1]!;
+      const token = await tokenOf(callAt(address), 'shop');
+      const claims = { 'x-forwarded-for': '192.0.2.9', forwarded: 'for=192.0.2.9', user: 'root' };
+      const client = new EtcdClient(address, { token, ...claims });
+      await client.put(put('shop/grpc', 'v')).finally(() => client.close());
+      const body = JSON.stringify({ key: btoa('shop/json'), value: btoa('v') });
+      await fetch(`http://${address}/v3/kv/put`, {
+        method: 'POST',
+        body,
+        headers: { authorization: token, ...claims },
+      });
+      const root = await loggedIn(address, 'root');
+      await root(KVService.put, put('shop/root', 'v'));
+      await root(KVService.put, put('private', 'v'));
+
+      const { changes } = await history('', '--prefix', '--by', 'shop', ...as('root'));
+      expect(changes.map(({ key, by }) => `${key} ${by?.user}@${by?.address}`)).to.deep.equal([
+        'shop/json shop@127.0.0.1',
+        'shop/grpc shop@127.0.0.1',
+      ]);
+      const own = await history('shop/', '--prefix', ...as('shop'));
+      expect(own.changes.map(({ by, time }) => [by, typeof time])).to.deep.equal(
+        Array(3).fill([null, 'string']),
+      );
+      expect(
+        (await runClient(['history', 'shop/', '--prefix', '--by', 'root', ...as('shop')])).stderr,
+      ).to.include('may not see the authors');
+      const everything = {
+        key: Buffer.alloc(0),
+        isPrefix: true,
+        revisions: { fromRevision: 0, toRevision: 2 ** 40 },
+        limit: 0,
+      };
+      const visible = await callAt(address, token)(TrailServiceService.listChanges, everything);
+      expect(visible.changes.flatMap(({ keys }) => keys.map(({ key }) => key.toString()))).to.deep.equal([
+        'shop/root',
+        'shop/json',
+        'shop/grpc',
+      ]);
+      expect(visible.changes.flatMap(({ author, range }) => author ?? range ?? [])).to.deep.equal([]);
+    });
+
+    it('records refusals, failed logins, downloads and changes of members, without a password or a token', async () => {
+      const address = cluster.addresses[0]!;
+      const [shopToken, rootToken] = [
+        await tokenOf(callAt(address), 'shop'),
+        await tokenOf(callAt(address), 'root'),
+      ];
+      const [shop, root] = [
+        new EtcdClient(address, { token: shopToken }),
+        new EtcdClient(address, { token: rootToken }),
+      ];
+      try {
+        await failure(shop.put(put('private', 'v')));
+        await failure(shop.defragment({}));
+        const watch = shop.watch().on('error', () => undefined);
+        const create = {
+          key: Buffer.from('private'),
+          rangeEnd: Buffer.alloc(0),
+          startRevision: 0n,
+          progressNotify: false,
+          filters: [],
+          prevKv: false,
+          watchId: 0n,
+          fragment: false,
+        };
+        watch.write({ requestUnion: { $case: 'createRequest', value: create } });
+        await new Promise((resolve) => watch.once('data', resolve));
+        watch.cancel();
+        await failure(callAt(address, 'guessed-token')(KVService.range, range('private')));
+        await failure(
+          callAt(address)(AuthService.authenticate, { name: 'root', password: 'guessed-password' }),
+        );
+        await failure(callAt(address)(AuthService.authenticate, { name: 'guessed-password', password: '' }));
+        await shop.range(range('shop/grpc'));
+        for await (const part of root.stream(MaintenanceService.snapshot, {}))
+          expect(part.blob).not.to.equal(undefined);
+        await root.memberAdd({ peerURLs: ['http://127.0.0.1:1'], isLearner: true });
+      } finally {
+        shop.close();
+        root.close();
+      }
+      await history('private', ...as('root'));
+      const events = linesIn(directory, 'refusal', 'failed-login', 'download');
+      expect(
+        events.map(({ type, user, name, method }) => [
+          type,
+          user ?? name,
+          String(method).replace(/.*\//, ''),
+        ]),
+      ).to.deep.equal([
+        ['refusal', 'shop', 'Put'],
+        ['refusal', 'shop', 'Defragment'],
+        ['refusal', 'shop', 'Watch'],
+        ['refusal', undefined, 'Range'],
+        ['failed-login', 'root', 'Authenticate'],
+        ['failed-login', undefined, 'Authenticate'],
+        ['download', 'root', 'Snapshot'],
+      ]);
+      const changes = linesIn(directory, 'change');
+      expect(changes.at(-1)).to.include({
+        operation: 'announce-member',
+        user: 'root',
+        peerAddress: '127.0.0.1:1',
+      });
+      const text = JSON.stringify([events, changes]);
+      for (const secret of ['guessed', 'secret-of', '$2', shopToken, rootToken])
+        expect(text).not.to.include(secret);
+    });
+
+    it('claims no time and no author while the member with the trail is down', async () => {
+      await cluster.kill([1]);
+      await until('the others serve', hangLimitMs, () =>
+        tokenOf(callAt(cluster.addresses[2]!), 'root').catch(() => undefined),
+      );
+      const { changes } = await history('private', ...as('root'));
+      expect(changes.map(({ time, by }) => [time, by])).to.deep.equal([[null, undefined]]);
+      expect((await runClient(['history', 'private', '--by', 'root', ...as('root')])).stderr).to.include(
+        '--by needs',
+      );
+    });
+  });
+});
+
+describe('the trails of several groups', () => {
+  it('name the real caller of a relayed write once, also after its key has moved and its history is compacted', async () => {
+    let path = '';
+    const prepare = (directory: string) => Promise.resolve(void (path = directory));
+    const optionsOf = (group: number) => ({
+      trail: { directory: join(path, `trail-${group}`) },
+      bcryptCost: 4,
+    });
+    await Groups.with({ groups: 2, prepare, optionsOf }, async (groups) => {
+      await groups.join(2);
+      await groups.allow('');
+      const [first, second] = [groups.endpoints(1)[0]!, groups.endpoints(2)[0]!];
+      await groups.move('shop/', 1);
+      await callAt(second)(KVService.put, put('shop/a', '1'));
+      await groups.move('shop/', 2);
+      await enableAuth(callAt(first));
+      await (
+        await loggedIn(first, 'shop')
+      )(KVService.put, put('shop/a', '2'));
+      const at = ['--endpoints', first, ...loginFlags(path, 'root')];
+      const authors = async () =>
+        (await history('shop/a', ...at)).changes.map(({ by }) => `${by?.user}@${by?.address}`);
+      expect(await authors()).to.deep.equal(['shop@127.0.0.1', 'null@127.0.0.1']);
+      const root = await loggedIn(first, 'root');
+      await root(KVService.put, put('shop/b', ''));
+      const { header } = await root(KVService.put, put('shop/b', ''));
+      await root(KVService.compact, { revision: header!.revision, physical: true });
+      expect(await authors()).to.deep.equal(['shop@127.0.0.1', 'null@127.0.0.1']);
+      expect((await runClient(['undo', 'shop/', '--to', '1s ago', ...at])).stderr).to.include(
+        'with shards, a time needs the archive',
+      );
+    });
+  });
+});
+
+describe('the flags of the trail', () => {
+  const serve = ['serve', '--id', '1', '--peers', '1=127.0.0.1:1'];
+  const mistakes: [string[], string][] = [
+    [[...serve, '--in-memory', '--trail-dir', 'trail'], '--in-memory'],
+    [['serve', '--engine', 'primary-backup', '--trail-dir', 'trail'], 'it has no audit trail'],
+    [[...serve, '--trail-max-age', '30d'], '--trail-dir'],
+    [[...serve, '--trail-dir', 'trail', '--trail-max-bytes', '1000'], '--trail-max-bytes'],
+    [[...serve, '--data-dir', 'same', '--trail-dir', 'same/'], 'a directory of its own'],
+    [['etcd', '--trail-max-bytes', '2MiB'], 'require --trail-dir'],
+  ];
+  for (const [words, message] of mistakes) {
+    it(`are refused in ${words.join(' ')}`, async () => {
+      const { exitCode, stderr } = await runCommandLine(words);
+      expect([exitCode, stderr.includes(message)], stderr).to.deep.equal([64, true]);
+    });
+  }
+
+  it('are refused by the library for a replica in memory', async () => {
+    await rejection(startReplica({ trail: { directory: 'trail' } }), OptionsError);
+  });
+});
