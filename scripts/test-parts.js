@@ -13,7 +13,7 @@ export const parts = {
   moves: 'differential/fence-holes- differential/way-back- differential/gaps. differential/moves/',
   etcd: 'differential/',
   units: `api/ bench/ check/ cli/ client/ conformance/ etcd-data/ examples/ fuzz/ gateway/ grpc-server/ interop/ mutants/ nodejs/
-    replica/ replicated-log/ rpc/ runtime/ scripts/ server/ state/ status/ stress/ tls/ clients-page. package. tidy.`,
+    replica/ replicated-log/ rpc/ runtime/ scripts/ server/ state/ status/ stress/ tls/ trail/ clients-page. package. tidy.`,
 };
 
 /** `make apps`, `make deploy-test`, `make test-machines`, `make compat` and `make test-bench` run these. */

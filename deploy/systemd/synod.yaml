@@ -10,6 +10,8 @@ data-dir: /var/lib/synod/data
 # backup-dir: /var/backups/synod
 # backup-archive: true
 
+# trail-dir: /var/lib/synod/trail
+
 tls-cert: /etc/synod/tls/server.crt
 tls-key: /etc/synod/tls/server.key
 tls-ca: /etc/synod/tls/ca.crt

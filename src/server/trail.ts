@@ -6,7 +6,7 @@ import type { Disk } from '../storage/disk.js';
 import { defaultTrailBytes, leastTrailBytes } from './defaults.js';
 import { checkPositive, OptionsError } from './members.js';
 
-/** The audit trail; see docs/audit-trail.md. */
+/** The audit trail; see docs/operate/trail.md. */
 export interface TrailOptions {
   /** For this replica alone; created if missing. */
   readonly directory: string;

@@ -1,5 +1,5 @@
 /**
- * The lines of a trail; docs/audit-trail.md describes their fields. Each is a JSON object that begins with `time` and `type`. A quote
+ * The lines of a trail; docs/reference/trail.md describes their fields. Each is a JSON object that begins with `time` and `type`. A quote
  * within a name or a key is escaped, so a search for `"key":"` finds only that field, and no line has a zero byte.
  */
 

@@ -1,6 +1,6 @@
 /**
  * The audit trail of one member: the changes that it applies, and the refusals and downloads that it sees. Each change has exactly one
- * record, or lies in a declared gap (R29). The trail follows the store, and never stops it.
+ * record, or lies in a declared gap (R31). The trail follows the store, and never stops it.
  */
 
 import type { TrailQuery } from '../../gen/synod/group/v1/group.js';

@@ -19,6 +19,7 @@ import { untilAllServe } from '../support/all-serve.js';
 import { install } from '../support/key-value-states.js';
 import { callOptions, RawClient } from '../support/raw-client.js';
 import { until } from '../support/until.js';
+import { history } from '../trail/recorded.js';
 import {
   backupFile,
   expectedValues,
@@ -39,7 +40,7 @@ describe('compatibility with earlier versions', () => {
 
   /** Starts a replica on the directory, and closes it after `use`. */
   const withReplica = async (
-    options: Pick<StartReplicaOptions, 'engine' | 'dataDirectory' | 'clusterId'>,
+    options: Pick<StartReplicaOptions, 'engine' | 'dataDirectory' | 'clusterId' | 'trail'>,
     use: (address: string) => Promise<void>,
   ) => {
     const listen = `unix:${join(directory.path, 'socket')}`;
@@ -92,6 +93,17 @@ describe('compatibility with earlier versions', () => {
           await asRoot(AuthService.authDisable, {});
         });
         await withReplica({ engine, dataDirectory }, expectValues);
+      });
+
+      it(`takes the authors from a log of ${engine} in ${generation}, if it names them`, async () => {
+        const dataDirectory = join(directory.path, 'data');
+        await unpack(join(fixture, engine), dataDirectory);
+        const trail = { directory: join(directory.path, 'trail') };
+        const namesAuthors = Number(generation.slice('format-'.length)) >= 17;
+        await withReplica({ engine, dataDirectory, trail }, async (address) => {
+          const { changes } = await history(longEntry.key, '--endpoints', address);
+          expect(changes.flatMap(({ by }) => by?.address ?? [])).to.deep.equal(namesAuthors ? ['local'] : []);
+        });
       });
     }
 

@@ -2,7 +2,7 @@ import type { Mutant } from './mutant.js';
 
 const simulated = (name: string, rule: string, file: string, find: string, replace: string): Mutant => ({
   name,
-  rule: `R29: ${rule}`,
+  rule: `R31: ${rule}`,
   engine: 'omnipaxos',
   hasTrails: true,
   edits: [{ file: `${file}.js`, find, replace }],

@@ -27,7 +27,7 @@ function linesOn({ disk }: Machine): string[] {
   return names.flatMap((name) => Buffer.from(disk.fileContent(name)).toString().split('\n').slice(0, -1));
 }
 
-/** Compares the trails of one group with the history of its store, and with what its clients have sent (R29). */
+/** Compares the trails of one group with the history of its store, and with what its clients have sent (R31). */
 export class TrailMonitor {
   readonly #changes = new Map<string, Version>();
   readonly #excused = new Set<Machine>();

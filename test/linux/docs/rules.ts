@@ -40,6 +40,14 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
     { command: 'sim --engine omnipaxos', replace: { '100': '1' } },
     { command: 'make test', notRun: 'CI runs it' },
   ],
+  'docs/operate/trail.md': [
+    {
+      command: 'synod history',
+      before: `./synod put config/a 1; moment=$(date '+%F %T.%3N'); sleep 0.01; ./synod del config/a`,
+      prints: /delete .* 127\.0\.0\.1$/m,
+    },
+    { command: 'synod undo', replace: { "'1m ago'": '"$moment"' }, prints: /^restore "config\/a"$/m },
+  ],
   'docs/operate/quotas.md': [{ command: 'quota list', prints: /of 500000/ }],
   'docs/operate/space-and-traffic.md': [{ command: './synod top', append: '--count 1', prints: /WRITES/ }],
   'docs/operate/backup.md': [
@@ -174,6 +182,7 @@ export const continuations: Readonly<Record<string, readonly string[]>> = {
   'README.md': [
     'docs/operate/space-and-traffic.md',
     'docs/operate/quotas.md',
+    'docs/operate/trail.md',
     'docs/operate/checking-linearizability.md',
     'docs/operate/monitoring.md',
     'docs/develop/etcd-api.md',
