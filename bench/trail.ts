@@ -1,4 +1,4 @@
-// Measures `synod history` on a trail of a million records, and how much it delays another client. See docs/performance.md.
+// Measures `synod history` on a trail of a million records, and how much it delays another client. See docs/reference/performance.md.
 import { execFile } from 'node:child_process';
 import { mkdtempSync } from 'node:fs';
 import { join } from 'node:path';

@@ -97,7 +97,9 @@ describe('the trails of three processes', () => {
 
   it('do not keep a replica from serving if their directory is unusable, or is that of another', async () => {
     await writeFile(trailOf(1), '');
-    await start([1, 2]);
+    // A new cluster serves only when all of its members have started.
+    await start(ids);
+    await cluster.kill([3]);
     await cluster.start([3], ['--trail-dir', trailOf(2)]);
     await cluster.client(1).put(put('key', 'value'));
     await cluster.client(3).range(range('key'));
