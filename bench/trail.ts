@@ -7,7 +7,8 @@ import { Command } from 'commander';
 import { Clerk } from '../src/client/clerk.js';
 import { dataDirOption, parsePositive } from './options.js';
 import { median, percentile } from './statistics.js';
-import { synodWithTrails } from './systems/synod.js';
+import { ownCheckout } from './systems/programs.js';
+import { programIn, synodWithTrails } from './systems/synod.js';
 import { Workspace } from './systems/workspace.js';
 
 const { dataDir, thousands } = new Command('trail')
@@ -42,9 +43,8 @@ async function latenciesDuring(work: Promise<unknown>): Promise<number[]> {
 
 async function timed(command: string, ...words: string[]): Promise<number> {
   const beganMs = performance.now();
-  const { stdout } = await promisify(execFile)(
-    ...system.commandOf(command, [...words, '--endpoints', endpoints[0] ?? '']),
-  );
+  const line = [programIn(ownCheckout), command, ...words, '--endpoints', endpoints[0] ?? ''];
+  const { stdout } = await promisify(execFile)(process.execPath, line);
   if (command === 'history' && !stdout.includes('127.0.0.1'))
     throw new Error(`the author is missing: ${stdout}`);
   return performance.now() - beganMs;

@@ -15,7 +15,7 @@ export interface Batch {
   readonly authors?: Uint8Array;
 }
 
-/** Who has proposed a batch, and for whom. */
+/** The proposer of a batch, and its callers. */
 export type BatchSource = Pick<Batch, 'origin' | 'authors'>;
 
 /** Returns the Unix time for a new batch, or undefined while batches name no authors. */

@@ -5,7 +5,6 @@ import type { Member } from '../replicated-log/peer-registry.js';
 import { initialHistoryLimits, usedHistoryLimitBytes, type SessionParameters } from './limits.js';
 import { untilCompacted, type HistoryLimits } from './mvcc/history.js';
 import type { Result } from './operation.js';
-import type { SlotObserver } from './slot-observer.js';
 
 /** Called after each applied slot with its commands and results. Used by the simulator. */
 export type ApplyObserver = (slot: Slot, commands: readonly Uint8Array[], results: readonly Result[]) => void;
@@ -36,7 +35,6 @@ export interface KeyValueStateOptions {
   readonly onCheckpoint?: (slot: Slot, digest: Uint8Array) => void;
   readonly checkpointIntervalSlots?: number;
   readonly onApply?: ApplyObserver;
-  readonly slotObserver?: SlotObserver | undefined;
   readonly observer?: LogObserver | undefined;
 }
 

@@ -22,6 +22,7 @@ import { digestOf } from './digest.js';
 import { historyOf, type HistoryName } from './history-id.js';
 import type { ImportStep } from './import-steps.js';
 import { foundersOf, type KeyValueStateOptions } from './machine-options.js';
+import type { SlotObserver } from './slot-observer.js';
 import type { VersionedStore } from './mvcc/store.js';
 import { valueLengthOf, type GetOperation, type Result } from './operation.js';
 import { ruleOf } from './parts/all.js';
@@ -51,6 +52,9 @@ import { decodeEntry, noIssuer, type Entry } from './writes/entry.js';
 
 export type { ApplyObserver, KeyValueStateOptions } from './machine-options.js';
 
+/** The observer sees the state, which the options must not depend on. */
+type MachineOptions = KeyValueStateOptions & { readonly slotObserver?: SlotObserver | undefined };
+
 /** Only a faulty replica proposes a write that neither a session nor its batch covers. */
 const withoutSession: Result = {
   kind: 'refused',
@@ -69,14 +73,14 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
   isCongested?: (isLong: boolean) => boolean;
   makeRoom?: () => Promise<void> | undefined;
   readonly #state: State;
-  readonly #options: KeyValueStateOptions;
+  readonly #options: MachineOptions;
   readonly #schedule: CheckpointSchedule;
   #applied: Slot | undefined;
   #clusterId: string | undefined;
   /** While a slot is applied in slices: the state before it, for digests and snapshots (R22). */
   #beforeSlot: ViewSnapshot | undefined;
 
-  constructor(options: KeyValueStateOptions) {
+  constructor(options: MachineOptions) {
     this.#options = options;
     this.#clusterId = options.clusterId;
     this.#state = new State(options);

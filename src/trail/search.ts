@@ -1,4 +1,4 @@
-/** Reads the files of a trail from the newest to the oldest. Whatever is missing or damaged counts as a gap. */
+/** Reads the files of a trail from the newest to the oldest. A missing or damaged part counts as a gap. */
 
 import type { TrailQuery } from '../../gen/synod/group/v1/group.js';
 import {

@@ -129,7 +129,7 @@ describe('a cluster in which only replica 1 has a trail', () => {
     const as = (name: string) => [...at, ...loginFlags(cluster.path, name)];
     before(() => enableAuth(callAt(cluster.addresses[0]!)));
 
-    it('names the user of a call and of the gateway, whatever their headers claim, and shows authors only to root', async () => {
+    it('names the user of a call and of the gateway, regardless of their headers, and shows authors only to root', async () => {
       const address = cluster.addresses[1]!;
       const token = await tokenOf(callAt(address), 'shop');
       const claims = { 'x-forwarded-for': '192.0.2.9', forwarded: 'for=192.0.2.9', user: 'root' };

@@ -56,7 +56,7 @@ describe('the records of a trail', () => {
     ]);
   });
 
-  it('have a retry once, whoever repeats it, and neither a failed comparison nor a refused write', async () => {
+  it('have a retry once, also from another client, and neither a failed comparison nor a refused write', async () => {
     const member = await Member.start();
     const retried = { ...put('a'), requestId: 'one' } as Command;
     const grant = write({ kind: 'grant-lease', id: '7', ttlSeconds: 5 }, 'two');

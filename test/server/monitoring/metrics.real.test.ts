@@ -51,9 +51,11 @@ describe('the metrics of a replica', () => {
     const backups = { directory: join(authority.directory, 'backups'), archive: true };
     const peerTls = { ...identity, ca };
     replicas = await Promise.all(
-      peers.map(({ id }) =>
-        startReplica({ id, peers, peerTls, backups, dataDirectory: join(authority.directory, String(id)) }),
-      ),
+      peers.map(({ id }) => {
+        const dataDirectory = join(authority.directory, String(id));
+        const trail = { directory: `${dataDirectory}-trail` };
+        return startReplica({ id, peers, peerTls, backups, trail, dataDirectory });
+      }),
     );
     await untilAllServe(replicas);
     clerk = new Clerk({ endpoints: [replicas[0]!.address] });

@@ -29,7 +29,7 @@ export interface Batch {
   authors: Authors | undefined;
 }
 
-/** Authors says when a batch was proposed, and for whom. It changes neither the state nor a result. */
+/** Authors says when a batch was proposed, and for which clients. It changes neither the state nor a result. */
 export interface Authors {
   /** Unix time, by the clock of the origin. */
   timeMs: number;
