@@ -117,6 +117,15 @@ export class ProbedLink {
     this.#open = [];
   }
 
+  get hasOpenProbes(): boolean {
+    return this.#open.length > 0;
+  }
+
+  /** Makes the link unsteady until enough further probes have returned in time. */
+  requireProof(): void {
+    this.#promptInARow = 0;
+  }
+
   /** Whether none of the latest probes was late, or is now. */
   isSteady(nowMs: number): boolean {
     return this.#promptInARow >= steadyProbes && !this.#isOverdue(nowMs);
@@ -127,8 +136,16 @@ export class ProbedLink {
     return oldest !== undefined && this.#isLate(nowMs - oldest.sentMs);
   }
 
+  /** The time that a padded probe gets because of the length of the link. Infinite before the first response. */
+  get paddingAllowanceMs(): number {
+    return paddedFactor * this.#usualMs;
+  }
+
+  get #usualMs(): number {
+    return Math.min(this.#shortestMs.earlier, this.#shortestMs.recent);
+  }
+
   #isLate(roundTripMs: number, factor = usualFactor): boolean {
-    const usualMs = Math.min(this.#shortestMs.earlier, this.#shortestMs.recent);
-    return roundTripMs > factor * usualMs + this.lateMs;
+    return roundTripMs > factor * this.#usualMs + this.lateMs;
   }
 }

@@ -217,7 +217,9 @@ export class Election {
     this.#isQuorumConnected = this.#areMajority(this.#respondingPeers);
     this.#isEligible = status.eligible;
     const mayClaim = this.#evaluateRound(status) && this.hasMajorityResponded;
-    const claim = mayClaim && status.mustDefer?.(responding) !== true ? this.claim(status) : undefined;
+    // A refused leader must not defer: the leader that its peers hear is itself, and the follower that refused it may be deferring too.
+    const isClaiming = mayClaim && (this.#hasLiveLeader || status.mustDefer?.(responding) !== true);
+    const claim = isClaiming ? this.claim(status) : undefined;
     this.#heartbeats.clear();
     this.#prepares.clear();
     this.#leaderMessages.clear();

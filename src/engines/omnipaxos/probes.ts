@@ -20,8 +20,11 @@ const calmTimeouts = 3;
 /** A process that runs for this share of the time is delayed by its own work. */
 const busyShare = 0.3;
 const reportLifeTimeouts = 2 * periodTimeouts;
-/** Padding is as long as what the leader sends in two election timeouts, so a link that is no faster takes too long for it. */
-const paddingTimeouts = 2;
+/**
+ * The link of a leader carries each entry at least twice. Padding is therefore what the leader delivers in twice the sum of an election
+ * timeout and the allowance for distance, so that a link which is no faster takes too long for it.
+ */
+const paddingFactor = 2;
 /** A leader that delivers more has a wide link. */
 const paddingLimitBytes = 2 * 1024 * 1024;
 
@@ -88,20 +91,23 @@ export class Probes {
     return core.isConnected(id) && this.#peers.get(id)?.link.isSteady(clock.now()) !== false;
   }
 
+  /** Heartbeats alone do not count, because their sender may hear a leader that has been deposed. */
   hearsLeader(id: ReplicaId): boolean {
-    return this.#peers.get(id)?.hearsLeader === true;
+    const peer = this.#peers.get(id);
+    return peer !== undefined && peer.answersProbes && peer.hearsLeader;
   }
 
   /** Tests whether the links to these peers are much wider than the link of the leader. `isWide` has the results. */
   testWidth(ids: readonly ReplicaId[], leader: ReplicaId): void {
-    const { clock, send } = this.#options;
-    const bytes = Math.ceil((this.#peerOf(leader).bytesPerPeriod * paddingTimeouts) / periodTimeouts);
+    const { clock, send, electionTimeoutMs } = this.#options;
+    const bytesPerMs = this.#peerOf(leader).bytesPerPeriod / (periodTimeouts * electionTimeoutMs);
     for (const { link } of this.#peers.values()) link.hasCarriedPadding = false;
-    if (bytes > paddingLimitBytes) return;
-    const padding = new Uint8Array(bytes);
-    for (const id of this.#probed())
-      if (ids.includes(id))
-        send(id, { kind: 'probe', number: this.#peerOf(id).link.onSent(clock.now(), true), padding });
+    for (const id of this.#probed()) {
+      const { link } = this.#peerOf(id);
+      const bytes = Math.ceil(bytesPerMs * paddingFactor * (electionTimeoutMs + link.paddingAllowanceMs));
+      if (ids.includes(id) && bytes <= paddingLimitBytes)
+        send(id, { kind: 'probe', number: link.onSent(clock.now(), true), padding: new Uint8Array(bytes) });
+    }
   }
 
   isWide(id: ReplicaId): boolean {
@@ -213,10 +219,15 @@ export class Probes {
   }
 
   #onHeartbeat(from: ReplicaId, { answersProbes, led }: Heartbeat): void {
+    const { core } = this.#options;
+    // No probe would ever correct what was measured before the peer returned as an earlier release.
+    if (answersProbes !== true) this.#peers.delete(from);
     const peer = this.#peerOf(from);
     peer.hearsLeader = led;
     if (peer.answersProbes || answersProbes !== true) return;
     peer.answersProbes = true;
+    // A replica that has just started knows nothing about its links, and they may be why it does not hear the leader.
+    if (led && !core.election.hasLiveLeader && from !== core.latestLeader) peer.link.requireProof();
     // The usual round trip must be known before the first delay.
     this.#probe(from);
   }
@@ -224,7 +235,9 @@ export class Probes {
   #respond(to: ReplicaId, { number }: Probe): void {
     const { me, core, send } = this.#options;
     const leader = core.latestLeader;
-    const isReached = leader !== undefined && (leader === me || this.isSteady(leader));
+    // A deposed leader still shows its ballot. If its successor is gone, it must not defer to a follower that hears only itself.
+    const isLeading = (id: ReplicaId): boolean => this.isSteady(id) && this.#peerOf(id).hearsLeader;
+    const isReached = leader !== undefined && (leader === me || isLeading(leader));
     const hearsLeader = isReached && core.election.hasLiveLeader;
     send(to, { kind: 'probe-reply', number, hearsLeader, report: this.#ownReport });
   }
@@ -235,7 +248,8 @@ export class Probes {
     peer.hearsLeader = hearsLeader;
     peer.report = report;
     peer.reportedAtTick = this.#ticks;
-    if (peer.seriesLeft === 0) return;
+    // Probes that travel together would pass the test within one quiet moment.
+    if (peer.seriesLeft === 0 || peer.link.hasOpenProbes) return;
     peer.seriesLeft -= 1;
     this.#probe(from);
   }
@@ -272,6 +286,16 @@ export class Probes {
 
   #ownCause(): SlowCause {
     if (!this.#ownTimers.isDisturbed) return 'network';
-    return this.#ownWork.isDisturbed ? 'load' : 'cpu';
+    if (this.#ownWork.isDisturbed) return 'load';
+    return this.#ownStalls.isDisturbed || !this.#hasPromptPeerWithLateTimers() ? 'cpu' : 'network';
+  }
+
+  /** On busy machines all timers are a little late. That does not explain why such a peer finds this replica slow and others prompt. */
+  #hasPromptPeerWithLateTimers(): boolean {
+    const { me, core } = this.#options;
+    return core.epoch.voters.some((id) => {
+      const report = this.#peers.get(id)?.report;
+      return report?.slow.includes(me) === true && report.prompt.length > 0 && report.cause !== 'network';
+    });
   }
 }

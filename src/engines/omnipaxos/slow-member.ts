@@ -60,10 +60,13 @@ export class SlowMemberRules {
   tick(): boolean {
     const leader = this.core.latestLeader;
     if (leader === undefined) return false;
-    if (leader !== this.#leader && this.#wasLeaderSuspected) this.#pauseLeftTimeouts = pauseTimeouts;
+    const isSuspected = this.#isSuspected(leader);
+    // The load does not explain the delays of a member that had them before it led.
+    if (leader !== this.#leader && isSuspected) this.#pauseLeftTimeouts = 0;
+    else if (leader !== this.#leader && this.#wasLeaderSuspected) this.#pauseLeftTimeouts = pauseTimeouts;
     this.#leader = leader;
-    this.#wasLeaderSuspected = this.#isSuspected(leader);
-    if (this.#pauseLeftTimeouts > 0) this.#pauseLeftTimeouts -= this.#wasLeaderSuspected ? 1 : reliefFactor;
+    this.#wasLeaderSuspected = isSuspected;
+    if (this.#pauseLeftTimeouts > 0) this.#pauseLeftTimeouts -= isSuspected ? 1 : reliefFactor;
     const witnesses = this.#promptWitnessesOf(leader);
     const cause = this.probes.causeAt(leader);
     // The work of a busy leader would move to its successor.

@@ -32,12 +32,12 @@ export function repeat(cluster: SimulatedCluster, intervalMs: number, run: () =>
   return () => void (isOver = true);
 }
 
-/** Stops a process for 80 of each 100 ms, until the returned function is called. */
-export function throttle(cluster: SimulatedCluster, id: number): () => void {
+/** Stops a process for 80 % of each period, until the returned function is called. */
+export function throttle(cluster: SimulatedCluster, id: number, periodMs = 100): () => void {
   const process = cluster.machine(id).process!;
-  return repeat(cluster, 100, () => {
+  return repeat(cluster, periodMs, () => {
     process.pause();
-    cluster.clock.timer(80, () => process.resume());
+    cluster.clock.timer(0.8 * periodMs, () => process.resume());
   });
 }
 

@@ -1,5 +1,7 @@
 import { expect } from 'chai';
 import type { Message } from '../../../src/engines/omnipaxos/messages.js';
+import type { OmnipaxosEngine } from '../../../src/replica/omnipaxos-engine.js';
+import { replicaId } from '../../../src/replicated-log/ids.js';
 import { seed } from '../../support/run-settings.js';
 import type { SimulatedCluster } from '../../support/simulated-cluster.js';
 import { healthyCluster, OpenLoopClients, throttle } from './ailments.js';
@@ -16,6 +18,13 @@ function intercept(
     if (exchange.body) exchange.body = exchange.body.map((message) => change(message, link.from, link.to));
     return draw(link, frame);
   };
+}
+
+/** A message as 0.6.0 sends it. */
+function withoutOffer(message: Message): Message {
+  if (message.kind !== 'heartbeat') return message;
+  const { answersProbes: _, ...earlier } = message;
+  return earlier;
 }
 
 describe(`Probes between voters (seed ${seed})`, () => {
@@ -39,13 +48,28 @@ describe(`Probes between voters (seed ${seed})`, () => {
     const cluster = await healthyCluster(3, seed, (starting) =>
       intercept(starting, (message, from, to) => {
         if (message.kind === 'probe') probed.add(to);
-        if (message.kind !== 'heartbeat' || from !== starting.machine(3).host) return message;
-        const { answersProbes: _, ...earlier } = message;
-        return earlier;
+        return from === starting.machine(3).host ? withoutOffer(message) : message;
       }),
     );
     throttle(cluster, 3);
     await new OpenLoopClients(cluster, [1, 2]).measure(3000);
     expect([...probed]).to.have.members([1, 2].map((id) => cluster.machine(id).host));
+  });
+
+  it('say nothing about a member that has returned as 0.6.0', async () => {
+    const cluster = await healthyCluster(3, seed);
+    const { peer } = cluster.replica(1).engine as OmnipaxosEngine;
+    const recover = throttle(cluster, 3);
+    await new OpenLoopClients(cluster, [1]).measure(1000);
+    expect(peer.isSteady(replicaId(3))).to.equal(false);
+    recover();
+    await cluster.pass(100);
+    cluster.crash(3);
+    intercept(cluster, (message, from) =>
+      from === cluster.machine(3).host ? withoutOffer(message) : message,
+    );
+    cluster.boot(3);
+    await cluster.pass(5000);
+    expect(peer.isSteady(replicaId(3))).to.equal(true);
   });
 });

@@ -36,6 +36,40 @@ async function electionsDuring(cluster: SimulatedCluster, durationMs: number): P
   return elections();
 }
 
+/** Gives each link a round trip of 40 ms. */
+function spreadOut({ simulation, machines }: SimulatedCluster): void {
+  for (const { host } of machines) simulation.network.setDistance(host, 10);
+}
+
+/** Makes the links of a member unsteady, although none of its heartbeats is missed. */
+function varyDelay(cluster: SimulatedCluster, id: number): void {
+  let turns = 0;
+  repeat(cluster, 30, () => {
+    turns += 1;
+    cluster.simulation.network.setDistance(cluster.machine(id).host, turns % 3 === 0 ? 40 : 2);
+  });
+}
+
+for (const seed of seedsOfRun(1, 10))
+  describe(`A candidate that dies with the promise of an unsteady follower (seed ${seed})`, () => {
+    for (const hasLeaderPromised of [false, true])
+      it(`does not block a majority with this follower, if the leader has ${hasLeaderPromised ? 'promised too' : 'not promised'}`, async () => {
+        const cluster = await healthyCluster(5, seed);
+        const leader = cluster.proposer;
+        const [candidate = 0, sick = 0, healthy = 0, dead = 0] = othersThan(cluster, leader);
+        const clients = new OpenLoopClients(cluster, [healthy]);
+        varyDelay(cluster, sick);
+        cluster.crash(dead);
+        await cluster.pass(3000);
+        cluster.cut(candidate, healthy);
+        if (!hasLeaderPromised) cluster.cut(candidate, leader);
+        cluster.replica(candidate).engine.takeOver?.();
+        await cluster.until(() => cluster.replica(sick).engine.leader?.replica === candidate, 1000);
+        cluster.crash(candidate);
+        expect((await clients.measure(1000)).failed).to.equal(0);
+      });
+  });
+
 for (const seed of seedsOfRun(1, 10))
   for (const voters of [3, 5]) {
     describe(`One sick member of ${voters} (seed ${seed})`, () => {
@@ -68,6 +102,23 @@ for (const seed of seedsOfRun(1, 10))
             expect(elections(), 'elections').to.equal(role === 'leader' ? leaderElections : 0);
           });
 
+      it('is named with the right cause while all timers are a little late: a follower that loses packets', async () => {
+        const cluster = await healthyCluster(voters, seed);
+        const leader = cluster.proposer;
+        const sick = othersThan(cluster, leader)[seed % (voters - 1)]!;
+        for (const id of cluster.ids) throttle(cluster, id, 17);
+        packetLoss.begin(cluster, sick);
+        const clients = new OpenLoopClients(cluster, [leader]);
+        await cluster.pass(recoveryMs);
+        const causes = new Set<string | undefined>();
+        repeat(cluster, 500, () => {
+          const { peers } = cluster.replica(leader).status();
+          causes.add(peers.find(({ id }) => id === sick)?.slowCause);
+        });
+        await clients.measure(3000);
+        expect([...causes].filter((cause) => cause !== undefined)).to.deep.equal(['network']);
+      });
+
       it('does not depose the leader of an idle cluster: a follower that loses a fifth of its packets', async () => {
         const cluster = await healthyCluster(voters, seed);
         await cluster.pass(10_000);
@@ -75,6 +126,32 @@ for (const seed of seedsOfRun(1, 10))
         packetLoss.begin(cluster, othersThan(cluster, cluster.proposer)[seed % (voters - 1)]!);
         await cluster.pass(60_000);
         expect(elections()).to.equal(0);
+      });
+
+      it('does not depose the leader after a restart: a follower with unsteady links that reaches it last', async () => {
+        const cluster = await healthyCluster(voters, seed);
+        const leader = cluster.proposer;
+        const sick = othersThan(cluster, leader)[seed % (voters - 1)]!;
+        cluster.crash(sick);
+        await cluster.pass(1000);
+        varyDelay(cluster, sick);
+        cluster.cut(sick, leader);
+        cluster.boot(sick);
+        const { ballot } = cluster.replica(leader).engine.leader!;
+        await cluster.pass(1500);
+        cluster.heal();
+        await cluster.pass(3000);
+        expect(cluster.replica(sick).engine.leader?.ballot).to.deep.equal(ballot);
+      });
+
+      it('is replaced on a distant network too: a leader with a narrow link', async () => {
+        const cluster = await healthyCluster(voters, seed, spreadOut);
+        const sick = cluster.proposer;
+        const clients = new OpenLoopClients(cluster, othersThan(cluster, sick), narrowLink.putBytesPerSecond);
+        narrowLink.begin(cluster, sick);
+        await cluster.pass(recoveryMs);
+        clients.stop();
+        expect(cluster.proposer).not.to.equal(sick);
       });
     });
 
@@ -111,9 +188,13 @@ for (const seed of seedsOfRun(1, 10))
         expect(await electionsDuring(cluster, 25_000)).to.equal(0);
       });
 
-      for (const bytesPerSecond of [250_000, 2_500_000])
-        it(`if all links carry ${bytesPerSecond / 1000} kB/s, and puts fill those of the leader`, async () => {
-          const cluster = await healthyCluster(voters, seed);
+      for (const [bytesPerSecond, links, prepare] of [
+        [250_000, 'links', undefined],
+        [2_500_000, 'links', undefined],
+        [250_000, 'links are long and', spreadOut],
+      ] as const)
+        it(`if all ${links} carry ${bytesPerSecond / 1000} kB/s, and puts fill those of the leader`, async () => {
+          const cluster = await healthyCluster(voters, seed, prepare);
           const hosts = cluster.machines.map(({ host }) => host);
           for (const host of hosts) cluster.simulation.network.limitSending(host, hosts, bytesPerSecond);
           const elections = countElections(cluster);
@@ -162,6 +243,20 @@ for (const seed of seedsOfRun(1, 10))
         const startMs = cluster.clock.now();
         expect(await throttleLeader(cluster, 620_000)).to.equal(1);
         expect(cluster.clock.now() - startMs).to.be.above(480_000);
+      });
+
+      it('they replace it again if it returns to the lead while it is still slow', async () => {
+        const cluster = await healthyCluster(voters, seed);
+        const sick = cluster.proposer;
+        const clients = new OpenLoopClients(cluster, othersThan(cluster, sick).slice(0, 1));
+        throttle(cluster, sick);
+        await cluster.pass(recoveryMs);
+        const elections = countElections(cluster);
+        cluster.replica(sick).engine.takeOver?.();
+        await cluster.pass(recoveryMs);
+        clients.stop();
+        expect(elections()).to.equal(2);
+        expect(cluster.proposer).not.to.equal(sick);
       });
 
       it('they replace a successor that falls ill a minute later', async () => {
