@@ -26,6 +26,10 @@ export class DelayHistory {
     return this.#count === 0;
   }
 
+  get wasLastPeriodLate(): boolean {
+    return this.#periods.at(-1) === 'late';
+  }
+
   endPeriod(): void {
     if (this.isPeriodEmpty) this.#periods.push('empty');
     else this.#periods.push(lateOneIn * this.#lateCount >= this.#count ? 'late' : 'prompt');
@@ -106,10 +110,17 @@ export class ProbedLink {
       this.#shortestMs = { earlier: shortest.recent, recent: Infinity, recentCount: 0 };
   }
 
-  /** @param hasEntries whether entries have arrived in the period. If no response has, it waits behind a growing queue of them. */
-  endPeriod(hasEntries: boolean, nowMs: number): void {
-    if (hasEntries && this.history.isPeriodEmpty && this.#isOverdue(nowMs)) this.history.record(true);
+  /**
+   * Returns false if the period goes on, because one long transfer follows another. Empty periods between them would hide a slow link.
+   * @param hasEntries whether entries have arrived in the period. If no response has, it waits behind a growing queue of them.
+   */
+  endPeriod(hasEntries: boolean, nowMs: number): boolean {
+    if (this.history.isPeriodEmpty && this.#isOverdue(nowMs)) {
+      if (hasEntries) this.history.record(true);
+      else if (this.history.wasLastPeriodLate) return false;
+    }
     this.history.endPeriod();
+    return true;
   }
 
   onDisconnected(nowMs: number): void {

@@ -49,6 +49,8 @@ interface Peer {
   /** The values that it has sent in this period, and the moving average of the periods before. */
   bytesInPeriod: number;
   bytesPerPeriod: number;
+  /** How many times as long as usual this period is. */
+  periodLength: number;
 }
 
 export class Probes {
@@ -171,6 +173,7 @@ export class Probes {
       seriesLeft: 0,
       bytesInPeriod: 0,
       bytesPerPeriod: 0,
+      periodLength: 1,
     };
     this.#peers.set(id, peer);
     return peer;
@@ -272,9 +275,11 @@ export class Probes {
     const prompt: ReplicaId[] = [];
     for (const [id, peer] of this.#peers) {
       const { link } = peer;
-      link.endPeriod(peer.bytesInPeriod > 0, end.atMs);
-      peer.bytesPerPeriod = (peer.bytesPerPeriod + peer.bytesInPeriod) / 2;
-      peer.bytesInPeriod = 0;
+      if (link.endPeriod(peer.bytesInPeriod > 0, end.atMs)) {
+        peer.bytesPerPeriod = (peer.bytesPerPeriod + peer.bytesInPeriod / peer.periodLength) / 2;
+        peer.bytesInPeriod = 0;
+        peer.periodLength = 1;
+      } else peer.periodLength += 1;
       if (!core.epoch.voters.includes(id)) {
         if (!core.isConnected(id)) this.#peers.delete(id);
       } else if (link.history.isSlow) slow.push(id);

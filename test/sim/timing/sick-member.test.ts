@@ -1,4 +1,6 @@
 import { expect } from 'chai';
+import { KVService } from '../../../gen/etcdserverpb/rpc.js';
+import { put } from '../../api/etcd/etcd-client.js';
 import { seedsOfRun } from '../../support/exhaustive.js';
 import type { SimulatedCluster } from '../../support/simulated-cluster.js';
 import {
@@ -15,6 +17,7 @@ import {
   throttle,
   type Ailment,
 } from './ailments.js';
+import { contextOf, etcdApiOf } from './etcd-api.js';
 
 const recoveryMs = 10_000;
 
@@ -34,6 +37,27 @@ async function electionsDuring(cluster: SimulatedCluster, durationMs: number): P
   await cluster.pass(durationMs);
   clients.stop();
   return elections();
+}
+
+/** Collects from now on what the status of one member says about another. */
+function namedCauses(cluster: SimulatedCluster, observer: number, sick: number): Set<string | undefined> {
+  const causes = new Set<string | undefined>();
+  repeat(cluster, 500, () => {
+    const { peers } = cluster.replica(observer).status();
+    causes.add(peers.find(({ id }) => id === sick)?.slowCause);
+  });
+  return causes;
+}
+
+/** Sends a member one put in each interval, until the returned function is called. */
+function putEvery(cluster: SimulatedCluster, id: number, intervalMs: number, valueBytes: number): () => void {
+  const api = etcdApiOf(cluster, id);
+  const request = put('key', 'x'.repeat(valueBytes));
+  return repeat(cluster, intervalMs, () =>
+    cluster.machine(id).process!.after(0, () => {
+      api.call(KVService.put, request, contextOf()).catch(() => undefined);
+    }),
+  );
 }
 
 /** Gives each link a round trip of 40 ms. */
@@ -110,11 +134,7 @@ for (const seed of seedsOfRun(1, 10))
         packetLoss.begin(cluster, sick);
         const clients = new OpenLoopClients(cluster, [leader]);
         await cluster.pass(recoveryMs);
-        const causes = new Set<string | undefined>();
-        repeat(cluster, 500, () => {
-          const { peers } = cluster.replica(leader).status();
-          causes.add(peers.find(({ id }) => id === sick)?.slowCause);
-        });
+        const causes = namedCauses(cluster, leader, sick);
         await clients.measure(3000);
         expect([...causes].filter((cause) => cause !== undefined)).to.deep.equal(['network']);
       });
@@ -142,6 +162,19 @@ for (const seed of seedsOfRun(1, 10))
         cluster.heal();
         await cluster.pass(3000);
         expect(cluster.replica(sick).engine.leader?.ballot).to.deep.equal(ballot);
+      });
+
+      it('stays named although its responses are seconds apart: a follower with a narrow link', async () => {
+        const cluster = await healthyCluster(voters, seed);
+        const leader = cluster.proposer;
+        const sick = othersThan(cluster, leader)[seed % (voters - 1)]!;
+        narrowLink.begin(cluster, sick);
+        const stop = putEvery(cluster, leader, 1000, 400_000);
+        await cluster.pass(20_000);
+        const causes = namedCauses(cluster, leader, sick);
+        await cluster.pass(10_000);
+        stop();
+        expect([...causes]).to.deep.equal(['network']);
       });
 
       it('is replaced on a distant network too: a leader with a narrow link', async () => {
