@@ -244,7 +244,8 @@ for (const seed of seedsOfRun(1, 10))
       it('if a burst of puts fills its link for 3 s', async () => {
         const cluster = await healthyCluster(voters, seed);
         narrowLink.begin(cluster, cluster.proposer);
-        const burstBytes = 750_000 / (voters - 1);
+        // Heartbeats, probes and the messages around the values take about 45 kB for each follower in that time.
+        const burstBytes = 750_000 / (voters - 1) - 45_000;
         const burst = new OpenLoopClients(cluster, [cluster.proposer], 2 * burstBytes);
         cluster.clock.timer(500, burst.stop);
         const elections = countElections(cluster);
