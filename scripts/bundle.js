@@ -18,7 +18,8 @@ const { dependencies } = await manifestOf('.');
 
 /**
  * Gives a module a scope of its own, in which its declarations and imports are constants. esbuild would turn them into variables of one
- * scope, which optimized code must load and check at each use. Copying an import is safe, because none is circular or assigned again.
+ * scope, which optimized code must load and check at each use. That costs about a tenth of the CPU time of a put. Copying an import is safe,
+ * because none is circular or assigned again.
  */
 function withConstants(text) {
   const imports = [];

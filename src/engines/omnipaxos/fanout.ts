@@ -12,6 +12,7 @@ import type { Clock, Timer } from '../../runtime/clock.js';
 import type { OmnipaxosCore } from './core.js';
 import { votersThrough } from './leader.js';
 
+/** Waiting for the next heartbeat instead would let a follower apply a single write up to 100 ms late. */
 const holdMs = 5;
 /** A deadline that is closer than this counts as reached. */
 const timerResolutionMs = 1;
