@@ -192,7 +192,7 @@ test-page: build-tests ## test the web pages in a browser; needs chromium, or it
 
 # The pinned etcd, and the load generator of the benchmark.
 build/go/.built: $(call files_below,bench/etcd)
-	go build -C bench/etcd -o $(CURDIR)/$(@D)/ . ./load ./delay go.etcd.io/etcd/etcdutl/v3
+	go build -C bench/etcd -o $(CURDIR)/$(@D)/ . ./load ./delay ./volume go.etcd.io/etcd/etcdutl/v3
 	@touch $@
 
 # The older versions of etcd from which a move is tested. Only soak tests use them.

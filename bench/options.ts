@@ -16,7 +16,7 @@ export interface Options {
   readonly trail?: boolean;
 }
 
-const names = [...rowNames, 'failover', 'sick-member', 'bulk'];
+const names = [...rowNames, 'failover', 'sick-member', 'volumes', 'bulk'];
 
 function parseRows(text: string): string[] {
   const selected = text.split(',');

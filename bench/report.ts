@@ -4,7 +4,7 @@ import type { Memory } from './systems/usage.js';
 import type { Row } from './workloads.js';
 
 /** What one pass has measured for one row and one system. */
-export type Sample = Measured & Memory;
+export type Sample = Omit<Measured, 'p50Ms'> & Memory;
 
 export interface Results {
   readonly name: string;

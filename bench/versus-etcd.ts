@@ -11,6 +11,7 @@ import { measureFailover } from './parts/failover.js';
 import { note, type Run } from './parts/run.js';
 import { measureSeries } from './parts/series.js';
 import { measureSickMembers } from './parts/sick-member.js';
+import { measureVolumes } from './parts/volumes.js';
 import { noResults, reportOf, withReport } from './report.js';
 import { measureSyncMs } from './systems/disk.js';
 import { etcd } from './systems/etcd.js';
@@ -36,6 +37,7 @@ const parts: readonly Part[] = [
   ...[
     { name: 'failover', measure: measureFailover },
     { name: 'sick-member', measure: measureSickMembers },
+    { name: 'volumes', measure: measureVolumes },
     { name: 'bulk', measure: measureBulk },
   ].filter(({ name }) => only.includes(name)),
 ];

@@ -46,6 +46,7 @@ const Measured = z.object({
   operations: z.number(),
   seconds: z.number(),
   cpuSeconds: z.number(),
+  p50Ms: z.number(),
   p99Ms: z.number(),
 });
 export type Measured = z.infer<typeof Measured>;

@@ -14,7 +14,7 @@ export function run(program: string, programArguments: readonly string[]): strin
 }
 
 /** The path of a program that the Makefile builds from bench/etcd. */
-export function goProgram(name: 'etcd' | 'etcdutl' | 'load' | 'delay'): string {
+export function goProgram(name: 'etcd' | 'etcdutl' | 'load' | 'delay' | 'volume'): string {
   const path = join(ownCheckout, 'build/go', name);
   if (!existsSync(path)) throw new Error(`${path} does not exist; run make build/go/.built`);
   return path;

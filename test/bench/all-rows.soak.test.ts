@@ -36,11 +36,13 @@ describe('the benchmark', () => {
   it('measures each part on Synod and etcd, and removes their data', async () => {
     const { exitCode, progress, text } = await runSmall([]);
     expect(exitCode, progress).to.equal(0);
-    expect(text.match(/^\|.*\d \/ \d/gm)).to.have.length(rowNames.length);
+    expect(text.match(/^\|(?!.*IOPS).*\d \/ \d/gm)).to.have.length(rowNames.length);
     expect(text).to.match(/^\| Get, 500 kB +\|[^|]+(\| +\**\d+\.\d\d\** ){2}\|/m);
     expect(text.match(/^\| [\d,]+ ms +(\| +[\d,.]+ \(\S+\) ){2}\|$/gm)).to.have.length(2);
     expect(text.match(/^\| [A-Za-z ]+(\| +\**\d+\.\d+\** ){3}\|$/gm)).to.have.length(4);
     expect(text.match(/^\|.*: (leader|follower) +(\| +([\d,.]+|\d+ % fail) ){2}\|$/gm)).to.have.length(8);
+    const volumeRows = text.match(/^\|.* MB\/s +(\| +[\d,.]+ \/ [\d,.]+ ){2}\|$/gm) ?? [];
+    expect(volumeRows).to.have.length(progress.includes('volumes: left out') ? 0 : 2);
     expect(text).not.to.match(/NaN|∞|Infinity|\b0\.0\b|Not finished/);
   });
 

@@ -25,6 +25,7 @@ type result struct {
 	Operations int     `json:"operations"`
 	Seconds    float64 `json:"seconds"`
 	CpuSeconds float64 `json:"cpuSeconds"`
+	P50Ms      float64 `json:"p50Ms"`
 	P99Ms      float64 `json:"p99Ms"`
 }
 
@@ -46,10 +47,14 @@ func alternate(clusters []*cluster) (results []result) {
 	for _, c := range clusters {
 		c.chargeBackground()
 		slices.Sort(c.latencies)
-		p99 := c.latencies[int(math.Ceil(0.99*float64(len(c.latencies))))-1]
-		results = append(results, result{cmp.Or(c.untimed, len(c.latencies)), c.elapsed.Seconds(), c.cpu.Seconds(), 1000 * p99.Seconds()})
+		results = append(results, result{cmp.Or(c.untimed, len(c.latencies)), c.elapsed.Seconds(), c.cpu.Seconds(), c.quantileMs(0.5), c.quantileMs(0.99)})
 	}
 	return results
+}
+
+// quantileMs needs sorted latencies.
+func (c *cluster) quantileMs(share float64) float64 {
+	return 1000 * c.latencies[int(math.Ceil(share*float64(len(c.latencies))))-1].Seconds()
 }
 
 func (c *cluster) measure(slice int) {
