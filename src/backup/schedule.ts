@@ -3,6 +3,7 @@ import { saveKeysAsEtcd } from '../etcd-data/save-keys.js';
 import type { Replica } from '../replica/replica.js';
 import { isDiskFull } from '../runtime/errors.js';
 import type { Logger } from '../runtime/logger.js';
+import { WritePace } from '../runtime/write-pace.js';
 import { rootGroup } from '../state/shards/map.js';
 import { Archiver, type ArchiverOptions } from './archive/archiver.js';
 import { FileNames, ownerOf, pathOf, stampLeadLimitMs, suffixes } from './archive/names.js';
@@ -49,7 +50,7 @@ export class Backups {
   constructor(
     readonly options: Required<BackupOptions>,
     private readonly replica: ArchiverOptions['replica'] &
-      Pick<Replica, 'keysToSave' | 'stateToSave' | 'serving'>,
+      Pick<Replica, 'keysToSave' | 'stateToSave' | 'serving' | 'stateFile'>,
     private readonly logger: Logger,
     private readonly host = realHost,
   ) {
@@ -227,10 +228,11 @@ export class Backups {
     const { replica } = this;
     const keys = replica.group.hasLanes ? await replica.keysToSave(output.signal) : undefined;
     const state = keys?.rest() ?? (await replica.stateToSave(output.signal));
+    const pace = new WritePace(replica.stateFile?.options.logSyncs);
     const bytes = await this.watch.track((onActivity) =>
       keys
         ? saveKeysAsEtcd(keys, { ...output, onActivity }, this.host.clock)
-        : saveAsEtcd(state, { ...output, onActivity }, this.host.clock),
+        : saveAsEtcd(state, { ...output, onActivity, pace }, this.host.clock),
     );
     const { revision } = state.store.counters;
     return { bytes, revision: heldRevision({ revision, layout: state.administration.layout }) };

@@ -1,5 +1,6 @@
 import type { Clock } from '../runtime/clock.js';
 import type { Files, OpenFile } from '../runtime/files.js';
+import type { WritePace } from '../runtime/write-pace.js';
 import { initialCounters } from '../state/mvcc/store.js';
 import type { StateView } from '../state/snapshot/writer.js';
 import type { ReadableFile } from './bolt-reader.js';
@@ -12,6 +13,8 @@ export interface EtcdOutput {
   /** Default: those of the operating system. */
   readonly files?: Files;
   readonly signal: AbortSignal;
+  /** Spares a log on the same disk. */
+  readonly pace?: WritePace;
   /** Called with the number of bytes written so far. */
   readonly onProgress?: (bytes: number) => void;
   /** Called after each step of writing and verifying. */
@@ -21,7 +24,7 @@ export interface EtcdOutput {
 /** Writes a state in etcd's format, reads all of it back, and returns the size of the file. */
 export function saveAsEtcd(
   state: StateView,
-  { path, signal, onProgress, onActivity, files }: EtcdOutput,
+  { path, signal, onProgress, onActivity, files, pace }: EtcdOutput,
   clock: Clock,
 ): Promise<number> {
   async function write(handle: OpenFile): Promise<void> {
@@ -29,6 +32,7 @@ export function saveAsEtcd(
     for await (const { bytes } of etcdFile(state, clock)) {
       signal.throwIfAborted();
       await handle.appendFile(bytes);
+      await pace?.wrote(bytes.length, () => handle.datasync());
       onActivity?.();
       onProgress?.((writtenBytes += bytes.length));
     }

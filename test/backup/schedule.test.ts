@@ -1,11 +1,16 @@
 import { expect } from 'chai';
 import { Archive } from '../../src/backup/archive/archive.js';
 import type { BackupOptions } from '../../src/backup/schedule.js';
+import type { Replica } from '../../src/replica/replica.js';
+import { Cancellation } from '../../src/runtime/cancellation.js';
 import { ArchivedCluster } from '../../src/sim/archive/cluster.js';
 import { backupDirectory } from '../../src/sim/archive/files.js';
 import { Savers } from '../../src/sim/archive/savers.js';
 import { Simulation } from '../../src/sim/core/simulation.js';
 import { drawPlan } from '../../src/sim/plan.js';
+import { encodeIssuer } from '../../src/state/codec/issuer.js';
+import { encodeStoreOperation } from '../../src/state/codec/store-wire.js';
+import { putting, transaction } from '../state/driven-state.js';
 
 const hourMs = 3_600_000;
 const yearMs = 365 * 24 * hourMs;
@@ -17,7 +22,7 @@ async function started(options: Partial<BackupOptions> = {}) {
   const simulation = new Simulation({
     ...plan,
     clockDrift: 0,
-    onTraceLine: (line) => line.includes(' logs ') && log.push(line),
+    onTraceLine: (line) => / logs | syncs \d+ bytes/.test(line) && log.push(line),
   });
   const savers = new Savers(simulation);
   Object.assign(savers.options, { intervalMs: hourMs, keep: 3 }, options);
@@ -48,6 +53,7 @@ async function started(options: Partial<BackupOptions> = {}) {
     backups: () => savers.running[0]!.backups,
     paths: (suffix = '.db') => files.paths.filter((path) => path.endsWith(suffix)),
     logged: (event: string) => log.filter((line) => line.includes(`logs ${event}`)),
+    syncs: (suffix: string) => log.filter((line) => line.includes(' syncs ') && line.endsWith(suffix)),
     archive: () => Archive.open(backupDirectory, files.reader),
   };
 }
@@ -56,6 +62,24 @@ type Started = Awaited<ReturnType<typeof started>>;
 
 describe('the backups of a replica', function () {
   this.timeout(30_000);
+
+  it('are synced in steps, which leave a shared disk to the log', async () => {
+    const run = await started();
+    const { replica } = run.backups() as unknown as { replica: Replica };
+    const write = {
+      ...encodeStoreOperation(transaction(putting('long', 'x'.repeat(500_000)))),
+      issuer: encodeIssuer({ fence: replica.administration.fence, user: 'root' }),
+    };
+    const proposal = { kind: 'write', write, session: undefined, requestId: undefined } as const;
+    const written = replica.frontend.propose(proposal, { signal: new Cancellation() });
+    await run.pass(1000);
+    await written;
+    const before = run.syncs('.db.part').length;
+    run.files.lose(run.paths()[0]!);
+    await run.pass(8000);
+    expect(run.logged('backup-saved')).to.have.lengthOf(2);
+    expect(run.syncs('.db.part').length - before).to.be.above(1);
+  });
 
   const losses: Record<string, (run: Started) => void> = {
     'all files': ({ files }) => files.paths.forEach((path) => files.lose(path)),

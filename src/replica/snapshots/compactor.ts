@@ -6,6 +6,7 @@ import type { Clock, Timer } from '../../runtime/clock.js';
 import type { Listeners } from '../../runtime/events.js';
 import type { Logger } from '../../runtime/logger.js';
 import { ampleMemory } from '../../runtime/memory-plan.js';
+import { WritePace } from '../../runtime/write-pace.js';
 import { NoSpaceError } from '../../storage/disk.js';
 import type { SnapshotFiles } from '../../storage/snapshots/files.js';
 import type { LogRecord } from '../../storage/wal/record.js';
@@ -304,8 +305,11 @@ export class LogCompactor {
     return true;
   }
 
-  async #write({ snapshots }: CompactorStorage, snapshot: StateSnapshot): Promise<void> {
-    const { clock } = this.#options;
+  async #write({ snapshots, log }: CompactorStorage, snapshot: StateSnapshot): Promise<void> {
+    const { clock, limits } = this.#options;
+    // The log cannot be truncated before the snapshot ends.
+    const hurryAtBytes = log.bytesAppended + limits.bytes / 4;
+    const pace = new WritePace(log.syncs, () => log.bytesAppended < hurryAtBytes);
     const trailSynced = this.#options.syncTrail?.();
     const writer = await snapshots.begin(snapshot.through);
     try {
@@ -314,6 +318,7 @@ export class LogCompactor {
         if (this.#closed) throw new Error('closed while writing a snapshot');
         await writer.write(chunk);
         await clock.sleep(pausePerWork * (clock.now() - beganMs));
+        await pace.wrote(chunk.length, () => writer.sync());
         beganMs = clock.now();
       }
       if (trailSynced !== undefined) await trailSynced;

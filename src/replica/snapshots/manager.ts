@@ -67,7 +67,13 @@ export class SnapshotManager {
       stateMemoryBytes: memoryBytes = defaultStateMemoryBytes,
     } = options;
     const keeper = (this.keeper =
-      directory && new StateKeeper({ ...options, files: directory.stateFiles, memoryBytes }));
+      directory &&
+      new StateKeeper({
+        ...options,
+        files: directory.stateFiles,
+        memoryBytes,
+        logSyncs: directory.log.syncs,
+      }));
     directory?.stateFiles.damaged.add((name, error) =>
       options.onFailure(
         options.registry.peers.length > 0 ? repairableDamage(name, error) : stateFileDamage(name, error),

@@ -6,6 +6,7 @@
 import type { Slot } from '../../replicated-log/ids.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import { ReadExpired, type Table } from '../../runtime/table.js';
+import { WritePace, type LogSyncs } from '../../runtime/write-pace.js';
 import { commitBytesPerChange, type Backend } from '../../state/mvcc/disk/backend.js';
 import type { VersionedStore } from '../../state/mvcc/store.js';
 import { entryBytes } from '../../state/quota.js';
@@ -43,6 +44,8 @@ export interface CommitObserver {
 
 interface KeeperOptions extends WriterOptions {
   readonly commitObserver?: CommitObserver | undefined;
+  /** With these, commits and `defragment` write in steps while no commit is due. */
+  readonly logSyncs?: LogSyncs | undefined;
 }
 
 export class StateKeeper {
@@ -141,7 +144,7 @@ export class StateKeeper {
           const evict =
             backend.table === undefined
               ? await this.#writer.move(backend)
-              : await this.#writer.commit(backend, upkeepLimit);
+              : await this.#writer.commit(backend, upkeepLimit, this.#newPace());
           await this.#betweenSlots(evict);
         } finally {
           this.#running = undefined;
@@ -213,6 +216,10 @@ export class StateKeeper {
     return current;
   }
 
+  #newPace(): WritePace {
+    return new WritePace(this.options.logSyncs, () => !this.isDue);
+  }
+
   #commitBytes(): number {
     return Math.max(this.options.memoryBytes / 2, this.restBytes);
   }
@@ -264,6 +271,7 @@ export class StateKeeper {
     while (this.#backend === backend && steps.next().done !== true) await this.commit();
     const file = await files.create();
     const copy = new RowCopy(file.table, clock);
+    const pace = this.#newPace();
     try {
       this.#writer.copies.add(copy);
       while (!copy.isComplete) {
@@ -271,7 +279,7 @@ export class StateKeeper {
         await this.exclusively(async () => {
           // Commits for upkeep can follow each other for minutes, so the copy takes as long a turn as they had.
           const endMs = clock.now() + (clock.now() - queuedMs);
-          do await this.#defragmentPart(backend, copy, file);
+          do await this.#defragmentPart(backend, copy, file, pace);
           while (!copy.isComplete && !this.isDue && clock.now() < endMs);
         });
         await clock.sleep(0);
@@ -283,10 +291,10 @@ export class StateKeeper {
   }
 
   /** After the last part, the copy replaces the current file before another commit can begin. */
-  async #defragmentPart(backend: Backend, copy: RowCopy, target: StateFile): Promise<void> {
+  async #defragmentPart(backend: Backend, copy: RowCopy, target: StateFile, pace: WritePace): Promise<void> {
     const { files } = this.options;
     const current = this.#fileOf(backend);
-    await copy.copyPart(current.table, this.#commitBytes() / 2);
+    await pace.step(() => copy.copyPart(current.table, Math.min(pace.stepBytes, this.#commitBytes() / 2)));
     if (!copy.isComplete) return;
     this.#writer.copies.delete(copy);
     const file = await files.publish(target);

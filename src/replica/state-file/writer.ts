@@ -2,6 +2,7 @@
 
 import { ReadExpired, TableBatch } from '../../runtime/table.js';
 import { ReservedSlices } from '../../runtime/time-slices.js';
+import type { WritePace } from '../../runtime/write-pace.js';
 import type { KeyValueStateMachine } from '../../state/machine.js';
 import type { Backend, StoredVersions } from '../../state/mvcc/disk/backend.js';
 import { TableBuilder } from '../../state/mvcc/disk/builder.js';
@@ -31,7 +32,7 @@ export class StateWriter {
   constructor(private readonly options: WriterOptions) {}
 
   /** Commits the changes in memory to the current file. */
-  async commit(backend: Backend, upkeepLimit: number): Promise<Evict> {
+  async commit(backend: Backend, upkeepLimit: number, pace: WritePace): Promise<Evict> {
     const { state, files, clock } = this.options;
     const file = files.current;
     if (file === undefined || file.table !== backend.table)
@@ -41,13 +42,13 @@ export class StateWriter {
     const trailSynced = this.options.syncTrail?.();
     this.restBytes = await addRest(commit.batch, file, snapshot, clock);
     const slices = new ReservedSlices(clock);
-    for (const bytes of commit.encode()) {
+    for (const bytes of commit.encode(pace)) {
       const values = commit.takeEarlyValues(false);
-      if (values !== undefined) await this.#commitValues(file, values);
+      if (values !== undefined) await pace.step(() => this.#commitValues(file, values));
       if (slices.isOver(bytes)) await slices.pause();
     }
     const lastValues = commit.takeEarlyValues(true);
-    if (lastValues !== undefined) await this.#commitValues(file, lastValues);
+    if (lastValues !== undefined) await pace.step(() => this.#commitValues(file, lastValues));
     if (trailSynced !== undefined) await trailSynced;
     files.trace?.('state-commit-begun');
     await commitMirrored(file.table, commit.batch, [...this.copies]);

@@ -6,6 +6,7 @@ import {
   removeIfExists,
   renameFile,
   syncDirectory,
+  syncFile,
   temporarySuffix,
   wrapErrors,
   wrapErrorsExceptNoSpace,
@@ -27,6 +28,8 @@ export type SnapshotTrace = (event: SnapshotEvent) => void;
 export interface SnapshotFileWriter {
   /** Adds a chunk of 1 byte to 256 KiB. @throws NoSpaceError, StorageFailure */
   write(chunk: Uint8Array): Promise<void>;
+  /** Syncs the chunks so far, which leaves less to `commit`. @throws StorageFailure */
+  sync(): Promise<void>;
   /** Syncs the file and gives it its final name. @throws NoSpaceError, StorageFailure */
   commit(): Promise<void>;
   /** Removes the partial file. Does nothing after `commit`. */
@@ -197,6 +200,10 @@ class FileWriter implements SnapshotFileWriter {
   async write(chunk: Uint8Array): Promise<void> {
     await this.step(() => this.stream.writeChunk(chunk));
     this.target.trace('snapshot-chunk-written');
+  }
+
+  sync(): Promise<void> {
+    return this.step(() => syncFile(this.file, this.target.temporary));
   }
 
   async commit(): Promise<void> {

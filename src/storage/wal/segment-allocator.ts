@@ -1,4 +1,5 @@
 import type { Timer } from '../../runtime/clock.js';
+import type { LogSyncs } from '../../runtime/write-pace.js';
 import { NoSpaceError } from '../disk.js';
 import { StorageFailure } from '../errors.js';
 import { syncDirectory } from '../file-operations.js';
@@ -36,6 +37,7 @@ export interface LogUsage {
   readonly hasTime: () => boolean;
   /** Of the last sealed segment; 0 if that is unknown. */
   readonly meanFrameBytes: () => number;
+  readonly syncs: LogSyncs;
 }
 
 /**
@@ -253,7 +255,8 @@ export class SegmentAllocator {
       const hasLongFrames = (this.usage?.meanFrameBytes() ?? 0) >= sparse.leastFrameBytes;
       const isSparse =
         hasLongFrames && ((await this.#settings.disk.freeBytes?.()) ?? 0) >= sparse.leastFreeBytes;
-      if (!(await this.#create(segmentName(this.#nextNumber), { hasTime: this.usage?.hasTime, isSparse }))) {
+      const content = { hasTime: this.usage?.hasTime, syncs: this.usage?.syncs, isSparse };
+      if (!(await this.#create(segmentName(this.#nextNumber), content))) {
         this.#setFull(true);
         return;
       }

@@ -1,3 +1,4 @@
+import { WritePace, type LogSyncs } from '../../runtime/write-pace.js';
 import { isZero } from '../bytes.js';
 import { NoSpaceError, type Disk, type DiskFile } from '../disk.js';
 import { fileSize, syncDirectory, syncFile, withFile } from '../file-operations.js';
@@ -21,24 +22,29 @@ export interface PaddedContent {
   readonly bytes: number;
   /** Whether there is still time to write the zeros in short pieces. Default: no. */
   readonly hasTime?: (() => boolean) | undefined;
+  /** With these, the zeros are also synced in steps while there is time. */
+  readonly syncs?: LogSyncs | undefined;
   /** Whether the zeros are a hole, which takes no space until it is written. Default: no. */
   readonly isSparse?: boolean;
 }
 
 async function fill(
   file: DiskFile,
-  { head, bytes, hasTime, isSparse = false }: PaddedContent,
+  sync: () => Promise<void>,
+  { head, bytes, hasTime, syncs, isSparse = false }: PaddedContent,
   isCancelled: () => boolean,
 ): Promise<void> {
   await file.truncate(0);
   if (head !== undefined) await file.write(0, head);
   if (isSparse) return file.truncate(bytes);
   const zeros = Buffer.alloc(Math.min(writeBytes, bytes));
+  const pace = new WritePace(syncs, hasTime);
   for (let offset = head?.length ?? 0; offset < bytes;) {
     if (isCancelled()) throw new FileCreationCancelled();
     const length = Math.min(bytes - offset, hasTime?.() === true ? shortWriteBytes : writeBytes);
     await file.write(offset, zeros.subarray(0, length));
     offset += length;
+    if (offset < bytes) await pace.wrote(length, sync);
   }
   if (isCancelled()) throw new FileCreationCancelled();
 }
@@ -59,8 +65,9 @@ export async function createPaddedFile(
       disk,
       temporary,
       async (file) => {
-        await fill(file, content, isCancelled);
-        await syncFile(file, temporary);
+        const sync = (): Promise<void> => syncFile(file, temporary);
+        await fill(file, sync, content, isCancelled);
+        await sync();
       },
       { create: true },
     );

@@ -1,4 +1,5 @@
 import type { Slot } from '../../replicated-log/ids.js';
+import { LogSyncs } from '../../runtime/write-pace.js';
 import { checksumSeed, sectorBytes } from '../bytes.js';
 import { NoSpaceError, type DiskFile } from '../disk.js';
 import { StorageFailure } from '../errors.js';
@@ -55,6 +56,7 @@ export class SegmentWriter {
   #end: LogEnd;
   /** Upper bound of the records in any frame, in bytes. */
   readonly payloadLimitBytes: number;
+  readonly syncs: LogSyncs;
   readonly stats = { frames: 0, records: 0, payloadBytes: 0 };
   #statsAtSeal = { ...this.stats };
   /** Of the records in a frame of the last segment that this process has sealed. */
@@ -62,6 +64,7 @@ export class SegmentWriter {
 
   private constructor(settings: LogSettings, start: ResumePoint, file: DiskFile) {
     this.#settings = settings;
+    this.syncs = new LogSyncs(settings.clock);
     this.#encoder = new FrameEncoder(checksumSeed(settings.directoryId));
     this.#bootCounter = start.bootCounter;
     this.#file = file;
@@ -218,9 +221,11 @@ export class SegmentWriter {
    * write for lack of space. Any of its sectors may have been written then.
    */
   async #write(offset: number, bytes: Uint8Array, frame?: EncodedFrame): Promise<boolean> {
+    this.syncs.begin();
     try {
       await this.#file.write(offset, bytes);
     } catch (error) {
+      this.syncs.end();
       if (!(error instanceof NoSpaceError))
         throw new StorageFailure(`writing ${nameOf(frame)} to ${segmentName(this.#active.number)}`, error);
       this.#unwrittenHeader = frame === undefined ? bytes : this.#seal(this.#active.number + 1);
@@ -233,6 +238,7 @@ export class SegmentWriter {
       // A sync that runs out of space is a failed sync too (R15).
       throw new StorageFailure(`the sync of ${nameOf(frame)} in ${segmentName(this.#active.number)}`, error);
     }
+    this.syncs.end();
     if (frame !== undefined) this.#advance(frame);
     return true;
   }

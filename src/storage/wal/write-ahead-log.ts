@@ -1,6 +1,7 @@
 export type { LogOptions, TracePoint } from './options.js';
 export type { RecoveredLog } from './recovery.js';
 import type { Slot } from '../../replicated-log/ids.js';
+import type { LogSyncs } from '../../runtime/write-pace.js';
 import { StorageFailure } from '../errors.js';
 import { syncDirectory } from '../file-operations.js';
 import type { Journal } from '../journal.js';
@@ -35,6 +36,7 @@ export class WriteAheadLog implements Journal<LogRecord> {
       {
         hasTime: () => writer.usedBytes + this.#commit.queuedBytes < settings.segmentBytes / 4,
         meanFrameBytes: () => writer.meanFrameBytes,
+        syncs: writer.syncs,
       },
     );
     this.#commit = new GroupCommit(settings, writer, this.#allocator);
@@ -98,6 +100,11 @@ export class WriteAheadLog implements Journal<LogRecord> {
   /** Bytes of records written by this process. */
   get bytesAppended(): number {
     return this.#writer.stats.payloadBytes;
+  }
+
+  /** Background writes adapt to these. */
+  get syncs(): LogSyncs {
+    return this.#writer.syncs;
   }
 
   get load(): LogLoad {

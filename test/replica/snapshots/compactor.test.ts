@@ -7,10 +7,12 @@ import type { StateKeeper } from '../../../src/replica/state-file/keeper.js';
 import type { LogStatus } from '../../../src/replicated-log/replicated-log.js';
 import { silentLogger } from '../../../src/runtime/logger.js';
 import { seededRandom } from '../../../src/runtime/random.js';
+import { LogSyncs } from '../../../src/runtime/write-pace.js';
 import { SimulatedDisk } from '../../../src/sim/disk/disk.js';
 import { NoSpaceError } from '../../../src/storage/disk.js';
 import { SnapshotFiles } from '../../../src/storage/snapshots/files.js';
 import { logRecord, type LogRecord } from '../../../src/storage/wal/record.js';
+import { DrivenState, putting, transaction } from '../../state/driven-state.js';
 import { FakeClock, turns } from '../../support/fake-clock.js';
 import { FakeWriteAheadLog } from './fake-write-ahead-log.js';
 
@@ -143,6 +145,25 @@ describe('the log compactor', () => {
   });
 
   describe('writes a snapshot', () => {
+    for (const [how, appendedBytes, syncs] of [
+      ['in steps, which leave the disk to the log', 0, 4],
+      ['without further steps once the log grows fast', limits.bytes / 4, 2],
+    ] as const)
+      it(how, async () => {
+        const { state, disk, writeAheadLog } = fixture;
+        writeAheadLog.syncs = new LogSyncs(fixture.clock);
+        const driven = new DrivenState();
+        fixture.apply(1);
+        for (let slot = 1; slot <= 24; slot += 1)
+          state.apply(slot, [driven.issue(transaction(putting(`${slot}`, 'x'.repeat(2 ** 16))))]);
+        disk.beforeOperation = ({ kind }) => {
+          if (kind === 'datasync') writeAheadLog.bytesAppended += appendedBytes;
+        };
+        void (await fixture.open()).cover(24);
+        await fixture.run();
+        expect([fixture.through, disk.counts.datasync]).to.deep.equal([[24], syncs]);
+      });
+
     it('when the log since the last one exceeds the byte limit', async () => {
       await fixture.open();
       fixture.apply(2, 500);

@@ -1,8 +1,10 @@
+import type { LogSyncs } from '../../../src/runtime/write-pace.js';
 import type { LogRecord } from '../../../src/storage/wal/record.js';
 
 /** The part of WriteAheadLog that the log compactor uses. The test decides whether segments can be deleted. */
 export class FakeWriteAheadLog {
   bytesAppended = 0;
+  syncs: LogSyncs | undefined;
   hasSpace = true;
   droppable = false;
   released = 0;

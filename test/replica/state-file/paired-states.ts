@@ -18,6 +18,7 @@ import { withPrefix } from '../../../src/state/mvcc/key-range.js';
 import type { Version } from '../../../src/state/mvcc/version.js';
 import type { Command, SessionOperation } from '../../../src/state/operation.js';
 import { stateVersions } from '../../../src/state/versions.js';
+import type { LogSyncs } from '../../../src/runtime/write-pace.js';
 import type { Disk } from '../../../src/storage/disk.js';
 import { SnapshotFiles } from '../../../src/storage/snapshots/files.js';
 import { StateFiles, type StateFile } from '../../../src/storage/state-files.js';
@@ -63,12 +64,14 @@ export class PairedStates {
   readonly newState = () => newState(this.initialStateVersion, this.tombstonesLimitBytes);
   readonly memory: KeyValueStateMachine;
   keeper: StateKeeper;
+  /** For the keeper of the next restart. */
+  logSyncs: LogSyncs | undefined;
   readonly #log: Uint8Array[] = [];
   readonly #issuer = new DrivenState();
 
   constructor(
     public disk: Disk,
-    private readonly memoryBytes = 1000,
+    public memoryBytes = 1000,
     private readonly initialStateVersion = stateVersions.maximum,
     private readonly tombstonesLimitBytes = Infinity,
   ) {
@@ -222,6 +225,7 @@ export class PairedStates {
       files,
       memoryBytes: this.memoryBytes,
       clock: instantClock,
+      logSyncs: this.logSyncs,
     });
   }
 }

@@ -4,6 +4,7 @@ import { keptVersions } from '../../../src/etcd-data/kept-versions.js';
 import { mapCommand } from '../../../src/replica/shards/local-group.js';
 import type { Random } from '../../../src/runtime/random.js';
 import { atOnce, resultsOf, TimeSlices, type Sliced } from '../../../src/runtime/time-slices.js';
+import { LogSyncs } from '../../../src/runtime/write-pace.js';
 import { encodeCommand } from '../../../src/state/codec/command.js';
 import type { KeyValueStateMachine } from '../../../src/state/machine.js';
 import { shortValueBytes } from '../../../src/state/mvcc/chunk.js';
@@ -65,6 +66,7 @@ export class RandomRun {
       this.#oneOf([11, 13, 14, 15]),
       this.#oneOf([400, Infinity]),
     );
+    this.pair.logSyncs = new LogSyncs(instantClock);
     this.#compacts = random.below(2) === 0;
     this.#hasMoves = random.below(2) === 0;
     const command = mapCommand({ $case: 'join', value: { groups: [groupNamed('two')] } }, groupNamed('one'));
@@ -83,6 +85,7 @@ export class RandomRun {
         () => this.#readLater(),
         () => pair.sweep(),
         () => pair.restart(),
+        () => this.#crashInCommit(),
         () => pair.transfer(),
         () => this.#copyRows(),
       ])();
@@ -104,6 +107,17 @@ export class RandomRun {
       if (this.random.below(2) > 0) this.pair.run(this.#operation());
       else await this.pair.runInSlices(this.#operation(), () => this.#pause());
     }
+  }
+
+  /** Only the first transaction of the commit reaches the file, which can have values to which no row refers yet. */
+  async #crashInCommit() {
+    const table = this.pair.files.current?.table;
+    if (table === undefined) return;
+    const commit = table.commit.bind(table);
+    let count = 0;
+    table.commit = (batch) => (count++ === 0 ? commit(batch) : Promise.reject(new Error('crash')));
+    await this.pair.keeper.commit().catch((error: unknown) => expect(String(error)).to.equal('Error: crash'));
+    await this.pair.restart();
   }
 
   /** The range returns with other keys, and sometimes only at the second attempt. */

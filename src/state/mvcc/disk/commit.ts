@@ -1,5 +1,6 @@
 import { rowsOf, TableBatch } from '../../../runtime/table.js';
 import { TextMap } from '../../../runtime/text-map.js';
+import type { WritePace } from '../../../runtime/write-pace.js';
 import { shortValueBytes, type Chunk } from '../chunk.js';
 import type { Erasure } from '../erasure.js';
 import { DeferredTombstone, type RangeDeletion } from '../range-deletion.js';
@@ -58,6 +59,7 @@ export class StoreCommit {
   readonly #pending = new Map<number, PendingDeletion>();
   readonly #spans: SpanUpdate | undefined;
   #earlyValues = new TableBatch();
+  #pace: Pick<WritePace, 'stepBytes'> = { stepBytes: Infinity };
   #counts: KeyCounts | undefined;
   #swept: Place;
   #nextNumber: number;
@@ -83,7 +85,8 @@ export class StoreCommit {
   }
 
   /** Fills the batch, and yields the bytes of each step. */
-  *encode(): Generator<number> {
+  *encode(pace = this.#pace): Generator<number> {
+    this.#pace = pace;
     const { batch, content } = this;
     const upkeepLimit = content.chunks.reduce((sum, { changes }) => sum + changes.length, this.upkeepLimit);
     yield* this.stored.index.extendFilter(content.totals.keyCount, this.upkeepLimit);
@@ -109,12 +112,15 @@ export class StoreCommit {
   }
 
   /**
-   * A commit holds its rows in memory three times, so the long values of a large one are committed before it, in parts. No row refers to
-   * them until `batch` follows, and after a crash the replay writes the same values again. Returns the next part if it is due.
+   * Returns the next part of the long values that are committed before `batch`, if that part is due. A large commit needs this because it
+   * holds its rows in memory three times. Any other one uses it to reach the disk in steps, because LMDB writes a transaction in one burst.
+   *
+   * Each part is an ordinary transaction, which LMDB makes atomic and durable. No row refers to its values until `batch` follows, so a crash
+   * leaves the state of the last commit, and the replay writes the same values again.
    */
   takeEarlyValues(isLast: boolean): TableBatch | undefined {
     const values = this.#earlyValues;
-    if (values.bytes <= (isLast ? 0 : this.#usualBytes / 2)) return undefined;
+    if (values.bytes <= (isLast ? 0 : Math.min(this.#pace.stepBytes, this.#usualBytes / 2))) return undefined;
     this.#earlyValues = new TableBatch();
     return values;
   }
@@ -124,7 +130,9 @@ export class StoreCommit {
   }
 
   #put(address: string, version: Version, links?: Links): void {
-    const values = this.batch.bytes > 1.5 * this.#usualBytes ? this.#earlyValues : this.batch;
+    // Only a change is sure to get the same address after a crash, and only a change has links.
+    const isPaced = links !== undefined && this.#pace.stepBytes < Infinity;
+    const values = isPaced || this.batch.bytes > 1.5 * this.#usualBytes ? this.#earlyValues : this.batch;
     putVersion(this.batch, address, version, this.isSummarized, links, values);
   }
 
