@@ -38,6 +38,9 @@ const sweepIntervalMs = 1000;
 /** Large commits save CPU time, and small ones memory. Writes that fill no large one within this time leave CPU time to spare. */
 const earlyCommitMs = 4000;
 
+/** Writes a snapshot or a commit, in steps as long as `hasTime` returns true. */
+type StateWrite = (hasTime: () => boolean) => Promise<void>;
+
 export interface CompactorStorage {
   readonly log: WriteAheadLog;
   readonly snapshots: SnapshotFiles;
@@ -234,7 +237,7 @@ export class LogCompactor {
     const isUpkeepDue = keeper.needsUpkeep && pausedMs >= sweepIntervalMs;
     const isEarlyDue = keeper.isWorthCommitting && pausedMs >= earlyCommitMs;
     if (!keeper.isDue && !isLogLong && !isUpkeepDue && !isEarlyDue && !this.#isWanted) return true;
-    if (!(await this.#save(storage, log.applied, () => keeper.commit()))) return false;
+    if (!(await this.#save(storage, log.applied, (hasTime) => keeper.commit(hasTime)))) return false;
     this.#committedMs = clock.now();
     if (isInMemory)
       logger.info('state-file-created', 'moved the state from memory to a file', { through: this.#covered });
@@ -274,17 +277,20 @@ export class LogCompactor {
     const { storage, state, logger } = this.#options;
     const snapshot = state.snapshot();
     if (storage === undefined || snapshot.through === undefined) return false;
-    if (!(await this.#save(storage, snapshot.through, () => this.#write(storage, snapshot)))) return false;
+    const write: StateWrite = (hasTime) => this.#write(storage, snapshot, hasTime);
+    if (!(await this.#save(storage, snapshot.through, write))) return false;
     await storage.snapshots.removeOlder(snapshot.through);
     logger.info('snapshot-written', 'wrote a snapshot', { through: snapshot.through });
     return true;
   }
 
   /** Writes the state, if necessary into the reserved space. Returns false if the disk is full. */
-  async #save({ log }: CompactorStorage, through: Slot, write: () => Promise<void>): Promise<boolean> {
+  async #save({ log }: CompactorStorage, through: Slot, write: StateWrite): Promise<boolean> {
     const loggedBytes = log.bytesAppended;
+    // The log cannot be truncated before the write ends.
+    const hurryAtBytes = loggedBytes + this.#options.limits.bytes / 4;
     try {
-      await write();
+      await write(() => log.bytesAppended < hurryAtBytes && !this.#isWanted);
     } catch (error) {
       if (!(error instanceof NoSpaceError)) throw error;
       this.#options.logger.warn(
@@ -295,7 +301,7 @@ export class LogCompactor {
       await this.#options.backlog?.drop('the disk is full');
       await log.releaseReserve();
       try {
-        await write();
+        await write(() => false);
       } catch (second) {
         if (!(second instanceof NoSpaceError)) throw second;
         return false;
@@ -305,11 +311,13 @@ export class LogCompactor {
     return true;
   }
 
-  async #write({ snapshots, log }: CompactorStorage, snapshot: StateSnapshot): Promise<void> {
-    const { clock, limits } = this.#options;
-    // The log cannot be truncated before the snapshot ends.
-    const hurryAtBytes = log.bytesAppended + limits.bytes / 4;
-    const pace = new WritePace(log.syncs, () => log.bytesAppended < hurryAtBytes);
+  async #write(
+    { snapshots, log }: CompactorStorage,
+    snapshot: StateSnapshot,
+    hasTime: () => boolean,
+  ): Promise<void> {
+    const { clock } = this.#options;
+    const pace = new WritePace(log.syncs, hasTime);
     const trailSynced = this.#options.syncTrail?.();
     const writer = await snapshots.begin(snapshot.through);
     try {

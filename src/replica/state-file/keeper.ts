@@ -127,8 +127,12 @@ export class StateKeeper {
     return result;
   }
 
-  /** Makes the present state durable, if it is in charge. @throws NoSpaceError, StorageFailure, TableDamage */
-  commit(): Promise<void> {
+  /**
+   * Makes the present state durable, if it is in charge.
+   * @param hasTime false while the caller needs the commit to end; see `WritePace`
+   * @throws NoSpaceError, StorageFailure, TableDamage
+   */
+  commit(hasTime?: () => boolean): Promise<void> {
     const { files, clock } = this.options;
     return this.exclusively(() =>
       this.#betweenSlots(async () => {
@@ -144,7 +148,7 @@ export class StateKeeper {
           const evict =
             backend.table === undefined
               ? await this.#writer.move(backend)
-              : await this.#writer.commit(backend, upkeepLimit, this.#newPace());
+              : await this.#writer.commit(backend, upkeepLimit, this.#newPace(hasTime));
           await this.#betweenSlots(evict);
         } finally {
           this.#running = undefined;
@@ -216,8 +220,8 @@ export class StateKeeper {
     return current;
   }
 
-  #newPace(): WritePace {
-    return new WritePace(this.options.logSyncs, () => !this.isDue);
+  #newPace(hasTime = (): boolean => true): WritePace {
+    return new WritePace(this.options.logSyncs, () => hasTime() && !this.isDue);
   }
 
   #commitBytes(): number {

@@ -124,6 +124,27 @@ describe('the log compactor', () => {
     expect(compactor.isCongested()).to.equal(false);
   });
 
+  const needs: Record<string, (compactor: LogCompactor) => void> = {
+    'the log has grown by a quarter of its limit': () => fixture.apply(1, limits.bytes / 4),
+    'a slot must be covered': (compactor) => void compactor.cover(0),
+  };
+  for (const [when, need] of Object.entries(needs))
+    it(`hurries a running commit once ${when}`, async () => {
+      const commits: (() => boolean)[] = [];
+      const keeper = {
+        isInCharge: true,
+        isWorthCommitting: true,
+        options: { state: { versions: { backend: { table: {}, expireHolds: () => undefined } } }, files: {} },
+        commit: (hasTime = () => true) => new Promise(() => commits.push(hasTime)),
+      };
+      const compactor = await fixture.open({ keeper });
+      fixture.apply(1, limits.bytes);
+      await fixture.run();
+      expect(commits.map((hasTime) => hasTime())).to.deep.equal([true]);
+      need(compactor);
+      expect(commits.map((hasTime) => hasTime())).to.deep.equal([false]);
+    });
+
   it('commits few changes every 4 s, so that they do not stay in memory', async () => {
     let commits = 0;
     const keeper = {
@@ -159,7 +180,7 @@ describe('the log compactor', () => {
         disk.beforeOperation = ({ kind }) => {
           if (kind === 'datasync') writeAheadLog.bytesAppended += appendedBytes;
         };
-        void (await fixture.open()).cover(24);
+        await fixture.open({ recoveredBytes: 2 * limits.bytes });
         await fixture.run();
         expect([fixture.through, disk.counts.datasync]).to.deep.equal([[24], syncs]);
       });

@@ -104,6 +104,14 @@ describe('a sync of the log on a slow volume', () => {
     await longestAppendMs(() => pair.keeper.commit());
     expect(clock.now() - beganMs).to.be.below((1.1 * 4 * mib) / bytesPerMs);
   });
+
+  it('does not hold back a commit whose caller has no time', async () => {
+    const { clock, pair, longestAppendMs } = await onVolume(mib);
+    fill(pair, 3 * mib);
+    const beganMs = clock.now();
+    await longestAppendMs(() => pair.keeper.commit(() => false));
+    expect(clock.now() - beganMs).to.be.below((1.1 * 3 * mib) / bytesPerMs);
+  });
 });
 
 describe('a commit in steps', () => {
