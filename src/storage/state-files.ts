@@ -48,6 +48,11 @@ export class StateFiles {
     return this.disk.openTable !== undefined && !this.#hasFailedTrial;
   }
 
+  /** Of the disk; 0 if that is unknown. */
+  async freeBytes(): Promise<number> {
+    return (await this.disk.freeBytes?.()) ?? 0;
+  }
+
   /**
    * Writes and reads a small file. All replicas need their first state file at about the same time, which is too late to learn that
    * their systems cannot have one. After a failure, state files count as not supported.

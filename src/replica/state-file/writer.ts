@@ -2,7 +2,7 @@
 
 import { ReadExpired, TableBatch } from '../../runtime/table.js';
 import { ReservedSlices } from '../../runtime/time-slices.js';
-import type { WritePace } from '../../runtime/write-pace.js';
+import { WritePace } from '../../runtime/write-pace.js';
 import type { KeyValueStateMachine } from '../../state/machine.js';
 import type { Backend, StoredVersions } from '../../state/mvcc/disk/backend.js';
 import { TableBuilder } from '../../state/mvcc/disk/builder.js';
@@ -32,7 +32,7 @@ export class StateWriter {
   constructor(private readonly options: WriterOptions) {}
 
   /** Commits the changes in memory to the current file. */
-  async commit(backend: Backend, upkeepLimit: number, pace: WritePace): Promise<Evict> {
+  async commit(backend: Backend, upkeepLimit: number, wanted: WritePace): Promise<Evict> {
     const { state, files, clock } = this.options;
     const file = files.current;
     if (file === undefined || file.table !== backend.table)
@@ -41,6 +41,7 @@ export class StateWriter {
     const snapshot = backend.withoutHolds(() => state.snapshot());
     const trailSynced = this.options.syncTrail?.();
     this.restBytes = await addRest(commit.batch, file, snapshot, clock);
+    const pace = await this.#paceThatFits(wanted);
     const slices = new ReservedSlices(clock);
     for (const bytes of commit.encode(pace)) {
       const values = commit.takeEarlyValues(false);
@@ -78,6 +79,13 @@ export class StateWriter {
     stored.table = file.table;
     await files.replace({ ...file, through: snapshot.through ?? -1 });
     return () => backend.evict(stored);
+  }
+
+  /** The steps of a commit that fails keep their space. On a disk that is nearly full, the commit of a deletion needs it. */
+  async #paceThatFits(wanted: WritePace): Promise<WritePace> {
+    const { files, memoryBytes } = this.options;
+    const fits = wanted.stepBytes < Infinity && (await files.freeBytes()) >= 2 * memoryBytes;
+    return fits ? wanted : new WritePace(undefined);
   }
 
   async #commitValues(file: StateFile, values: TableBatch): Promise<void> {

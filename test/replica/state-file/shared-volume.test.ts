@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import { seededRandom } from '../../../src/runtime/random.js';
 import { LogSyncs } from '../../../src/runtime/write-pace.js';
 import { SimulatedDisk } from '../../../src/sim/disk/disk.js';
+import { NoSpaceError } from '../../../src/storage/disk.js';
 import { putting, transaction } from '../../state/driven-state.js';
 import { createdLog, vote } from '../../storage/wal/log-fixture.js';
 import { FakeClock, turns } from '../../support/fake-clock.js';
@@ -115,6 +116,17 @@ describe('a sync of the log on a slow volume', () => {
 });
 
 describe('a commit in steps', () => {
+  it('leaves the last space of a disk to the commit of a deletion', async () => {
+    const disk = new SimulatedDisk(seededRandom(1));
+    const pair = await storedState(disk, new LogSyncs(instantClock));
+    fill(pair, 2 * mib);
+    const table = pair.files.current!.table;
+    const { fileBytes } = table;
+    disk.capacityBytes = disk.usedBytes + mib;
+    expect(await pair.keeper.commit().catch((error: unknown) => error)).to.be.instanceOf(NoSpaceError);
+    expect(table.fileBytes).to.equal(fileBytes);
+  });
+
   it('leaves the last commit, and finally no stray value, after a power cut at any operation', async () => {
     let cuts = 0;
     for (let isComplete = false; !isComplete; cuts += 1) {
