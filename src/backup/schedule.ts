@@ -228,11 +228,14 @@ export class Backups {
     const { replica } = this;
     const keys = replica.group.hasLanes ? await replica.keysToSave(output.signal) : undefined;
     const state = keys?.rest() ?? (await replica.stateToSave(output.signal));
-    const pace = new WritePace(replica.stateFile?.options.logSyncs);
+    const { clock } = this.host;
+    // In the smallest steps, a large store would take hours.
+    const hurryAtMs = clock.now() + this.options.intervalMs / 4;
+    const pace = new WritePace(replica.stateFile?.options.logSyncs, () => clock.now() < hurryAtMs);
     const bytes = await this.watch.track((onActivity) =>
       keys
-        ? saveKeysAsEtcd(keys, { ...output, onActivity }, this.host.clock)
-        : saveAsEtcd(state, { ...output, onActivity, pace }, this.host.clock),
+        ? saveKeysAsEtcd(keys, { ...output, onActivity }, clock)
+        : saveAsEtcd(state, { ...output, onActivity, pace }, clock),
     );
     const { revision } = state.store.counters;
     return { bytes, revision: heldRevision({ revision, layout: state.administration.layout }) };

@@ -63,8 +63,9 @@ type Started = Awaited<ReturnType<typeof started>>;
 describe('the backups of a replica', function () {
   this.timeout(30_000);
 
-  it('are synced in steps, which leave a shared disk to the log', async () => {
-    const run = await started();
+  /** Returns the mean number of syncs in the next backups of a long value. */
+  async function syncsPerBackup(intervalMs: number) {
+    const run = await started({ intervalMs });
     const { replica } = run.backups() as unknown as { replica: Replica };
     const write = {
       ...encodeStoreOperation(transaction(putting('long', 'x'.repeat(500_000)))),
@@ -74,11 +75,18 @@ describe('the backups of a replica', function () {
     const written = replica.frontend.propose(proposal, { signal: new Cancellation() });
     await run.pass(1000);
     await written;
-    const before = run.syncs('.db.part').length;
+    const [syncs, backups] = [run.syncs('.db.part').length, run.logged('backup-saved').length];
     run.files.lose(run.paths()[0]!);
     await run.pass(8000);
-    expect(run.logged('backup-saved')).to.have.lengthOf(2);
-    expect(run.syncs('.db.part').length - before).to.be.above(1);
+    return Math.round((run.syncs('.db.part').length - syncs) / (run.logged('backup-saved').length - backups));
+  }
+
+  it('are synced in steps, which leave a shared disk to the log', async () => {
+    expect(await syncsPerBackup(hourMs)).to.be.within(2, 10);
+  });
+
+  it('take no steps after a quarter of their interval', async () => {
+    expect(await syncsPerBackup(0.01)).to.equal(1);
   });
 
   const losses: Record<string, (run: Started) => void> = {
