@@ -18,6 +18,8 @@ export interface Series {
   readonly hasTls: boolean;
   /** Between the members. Default: that of the loopback interface. */
   readonly roundTripMs?: number;
+  /** Of Synod. Default: its own default. */
+  readonly engine?: 'paxos';
   readonly rows: readonly Row[];
 }
 
@@ -162,6 +164,23 @@ function distantSeries(scaled: Scaled, roundTripMs: number, count: number): Seri
   return { hasTls: false, roundTripMs, rows };
 }
 
+function paxosSeries(scaled: Scaled): Series {
+  const puts: Load = { workload: 'put', slices: scaled(16), prefix: '/paxos/', count: 500 };
+  const row = (name: string, title: string, load: Load): Row => ({
+    name: `${name}-paxos`,
+    title: `${title}, engine \`paxos\``,
+    ...(name !== 'put' && { after: 'put-paxos' }),
+    stage: 'new',
+    load,
+  });
+  const rows = [
+    row('put', 'Put', puts),
+    row('put-1', 'Put, one client', { ...puts, clients: 1, count: 24 }),
+    row('get', 'Get', { ...keysOf(puts), workload: 'get' }),
+  ];
+  return { hasTls: false, engine: 'paxos', rows };
+}
+
 function allSeries(scale: number): Series[] {
   const scaled = scaledBy(scale);
   return [
@@ -175,6 +194,7 @@ function allSeries(scale: number): Series[] {
     },
     distantSeries(scaled, 2, 2400),
     distantSeries(scaled, 30, 600),
+    paxosSeries(scaled),
     {
       hasTls: false,
       rows: [

@@ -46,11 +46,13 @@ async function sustainedSamples(
   return (await Promise.all(samples)).flat();
 }
 
-export async function measureSeries(run: Run, { hasTls, roundTripMs, rows }: Series): Promise<void> {
+export async function measureSeries(run: Run, { hasTls, roundTripMs, engine, rows }: Series): Promise<void> {
   const { workspace, subjects, directory } = run;
   const certificates = hasTls ? run.certificates : undefined;
   const clusters = await Promise.all(
-    subjects.map((subject) => subject.start(join(directory, subject.name), { certificates, roundTripMs })),
+    subjects.map((subject) =>
+      subject.start(join(directory, subject.name), { certificates, roundTripMs, engine }),
+    ),
   );
 
   const measure = async (row: Row, load: Load): Promise<void> => {

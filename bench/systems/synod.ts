@@ -33,7 +33,10 @@ export const synod = (
   version: versionOf(checkout),
   checkout,
   commandOf: (program, words) => [process.execPath, [programIn(checkout), program, ...words]],
-  start: async (directory, { certificates, roundTripMs, electionTimeoutMs, network = loopback } = {}) => {
+  start: async (
+    directory,
+    { certificates, roundTripMs, electionTimeoutMs, engine, network = loopback } = {},
+  ) => {
     const ports = await workspace.freePorts(3);
     const peerPorts = await workspace.freePorts(3);
     const listenPorts = await workspace.portsBehind(peerPorts, roundTripMs);
@@ -52,6 +55,7 @@ export const synod = (
           `--data-dir=${join(directory, String(index + 1))}`,
           '--log-level=error',
           ...(electionTimeoutMs === undefined ? [] : [`--election-timeout=${electionTimeoutMs}ms`]),
+          ...(engine === undefined ? [] : [`--engine=${engine}`]),
           ...tlsFlags(certificates, tlsFiles),
           ...(network === loopback ? [] : ['--insecure']),
           ...(hasTrails ? [`--trail-dir=${join(directory, `trail-${index + 1}`)}`] : []),

@@ -28,6 +28,8 @@ export interface ClusterSettings {
   /** Delays the traffic between members. */
   readonly roundTripMs?: number | undefined;
   readonly electionTimeoutMs?: number;
+  /** Only Synod has several. */
+  readonly engine?: string | undefined;
 }
 
 export interface System {
