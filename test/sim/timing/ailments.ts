@@ -95,17 +95,20 @@ export async function healthyCluster(
   return cluster;
 }
 
-/** Returns a function that counts the ballots claimed from now on, whether or not they came to lead. */
+/**
+ * Returns a function that counts the rounds in which ballots are claimed from now on, whether or not they came to lead. Two followers
+ * that miss the leader at the same moment claim the same round, which is one election.
+ */
 export function countElections(cluster: SimulatedCluster): () => number {
-  const ballots = new Set<string>();
-  for (const id of cluster.ids) {
-    const { peer } = cluster.replica(id).engine as OmnipaxosEngine;
-    const note = (): void => void ballots.add(formatBallot(peer.core.log.promised));
-    peer.onLeadershipChange(note);
-    note();
-  }
-  const before = ballots.size;
-  return () => ballots.size - before;
+  const peers = cluster.ids.map((id) => (cluster.replica(id).engine as OmnipaxosEngine).peer);
+  const before = new Set(peers.map(({ core }) => formatBallot(core.log.promised)));
+  const rounds = new Set<number | undefined>();
+  for (const peer of peers)
+    peer.onLeadershipChange(() => {
+      const { promised } = peer.core.log;
+      if (!before.has(formatBallot(promised))) rounds.add(promised?.round);
+    });
+  return () => rounds.size;
 }
 
 /** A client at each of these members sends a put and a get every 20 ms, whether or not the last has returned. */
