@@ -41,6 +41,21 @@ tests:
         eval_time: 20m
         exp_samples:
           - { labels: '{alertname="SynodSlowMember"}', value: 1 }
+  - name: a slow member whose cause changes
+    interval: 1m
+    input_series:
+      - series: 'synod_peer_slow{job="synod", peer="3", cause="cpu"}'
+        values: '_x4 1 1 stale'
+      - series: 'synod_peer_slow{job="synod", peer="3", cause="network"}'
+        values: '1 1 1 1 stale _ 1 1 1'
+    alert_rule_test:
+      - alertname: SynodSlowMember
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: synod, peer: '3' }
+            exp_annotations:
+              summary: 'Replica 3 of synod responds more slowly than the others. Likely cause: network.'
+              description: For cpu, check its CPU limit. For network, check its link for packet loss and saturation. For load, run synod top.
   - name: two voters
     interval: 1m
     input_series:

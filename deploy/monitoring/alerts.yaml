@@ -54,11 +54,14 @@ groups:
           summary: 'The leader of {{ $labels.job }} is changing frequently.'
           description: Check for high CPU load and packet loss, or raise --election-timeout.
       - alert: SynodSlowMember
-        expr: max by (job, peer, cause) (max_over_time(synod_peer_slow[1m])) == 1
+        expr: max by (job, peer) (max_over_time(synod_peer_slow[1m])) == 1
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: 'Replica {{ $labels.peer }} of {{ $labels.job }} responds more slowly than the others. Likely cause: {{ $labels.cause }}.'
+          # The cause can change. As a label, each change would restart the five minutes.
+          summary: >-
+            Replica {{ $labels.peer }} of {{ $labels.job }} responds more slowly than the others. Likely cause:
+            {{ range printf `topk(1, sum_over_time(synod_peer_slow{job=%q, peer=%q}[5m]))` $labels.job $labels.peer | query }}{{ .Labels.cause }}{{ end }}.
           description: For cpu, check its CPU limit. For network, check its link for packet loss and saturation. For load, run synod top.
       - alert: SynodReplicaBehind
         expr: synod_behind_slots > 1000
