@@ -9,6 +9,7 @@ import {
   type ListChangesResponse,
   type Revisions,
 } from '../../gen/synod/trail/v1/trail.js';
+import { callerNamed } from '../replicated-log/authors-wire.js';
 import { toBinaryString } from '../runtime/bytes.js';
 import type { Clock } from '../runtime/clock.js';
 import { TimeSlices } from '../runtime/time-slices.js';
@@ -92,10 +93,11 @@ function* linesWith(content: Buffer, needle: Buffer): Generator<number> {
 }
 
 function isBy({ author }: Change, name: string): boolean {
-  const caller = author?.caller;
-  return (
-    caller !== undefined && [caller.user, caller.address, `${caller.user}@${caller.address}`].includes(name)
-  );
+  if (author?.caller === undefined) return false;
+  const { user, address } = author.caller;
+  const suffix = `@${address}`;
+  const isUser = (whole: string): boolean => callerNamed(whole, address).user === user;
+  return name === address || isUser(name) || (name.endsWith(suffix) && isUser(name.slice(0, -suffix.length)));
 }
 
 /** Returns the part of a change that a query selects. */
@@ -154,7 +156,8 @@ async function changesIn(
   spans: readonly Span[],
   slices: TimeSlices,
 ): Promise<Change[] | undefined> {
-  const [authorStart] = request.author?.split('@') ?? [];
+  const [authorStart] =
+    request.author === undefined ? [] : callerNamed(request.author, '').user.split(/[@…]/);
   if (authorStart !== undefined && !content.includes(escaped(authorStart))) return [];
   const starts: number[] = [];
   for (const needle of [keyNeedle(request.key, request.isPrefix), rangeNeedle])

@@ -174,6 +174,17 @@ describe('the files of a trail', () => {
     expect(await member.lines('change')).to.deep.equal([]);
   });
 
+  it('are searched for an author by its whole name, although a record has only its beginning', async () => {
+    const member = await Member.start();
+    const user = `${'u'.repeat(200)}@example.com`;
+    member.apply([put('a')], { ...deploy, user });
+    member.apply([put('a')]);
+    for (const author of [user, `${user}@${deploy.address}`]) {
+      const { changes } = await member.search('a', { author });
+      expect(changes.map(({ revision }) => revision)).to.deep.equal([2]);
+    }
+  });
+
   const mishaps: Record<string, (member: Member, name: string) => void> = {
     deleted: ({ disk }, name) => disk.removeFile(name),
     cut: ({ disk }, name) =>
