@@ -247,13 +247,23 @@ export async function findRevision(source: Source, timeMs: number): Promise<Find
     if (content === undefined) return refusal(Problem.GAP);
     await slices.forEach(stampsIn(content), (stamp) => stamp.revision <= toRevision && stamps.push(stamp));
   }
+  const lastRevision = around.at(-1)?.toRevision ?? beforeFirstSlot.revision;
+  return revisionAmong(stamps, timeMs, hasGapAfter ? Infinity : lastRevision);
+}
+
+/** @param lastRevision up to which there is no change after the stamps */
+function revisionAmong(stamps: readonly Stamp[], timeMs: number, lastRevision: number): FindRevisionResponse {
   const next = stamps.find((stamp) => stamp.timeMs > timeMs);
-  if (next === undefined && hasGapAfter) return refusal(Problem.GAP);
   const position = next === undefined ? stamps.length : stamps.indexOf(next);
-  const leastMs = (next?.timeMs ?? 0) - clockToleranceMs;
-  if (stamps.slice(position).some((stamp) => stamp.timeMs < leastMs)) return refusal(Problem.CLOCKS);
-  return {
-    revision: stamps[position - 1]?.revision ?? beforeFirstSlot.revision,
-    problem: Problem.UNSPECIFIED,
+  const { revision, timeMs: previousMs = Infinity } = stamps[position - 1] ?? {
+    revision: beforeFirstSlot.revision,
   };
+  // The records of the revisions in between are missing or damaged.
+  if (revision < (next === undefined ? lastRevision : next.revision - 1)) return refusal(Problem.GAP);
+  // A clock that is behind can make a change on either side of the time seem earlier than it was.
+  const leastMs = (next?.timeMs ?? 0) - clockToleranceMs;
+  const isContradicted = stamps.some((stamp, index) =>
+    index < position ? stamp.timeMs > previousMs + clockToleranceMs : stamp.timeMs < leastMs,
+  );
+  return isContradicted ? refusal(Problem.CLOCKS) : { revision, problem: Problem.UNSPECIFIED };
 }

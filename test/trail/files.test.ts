@@ -234,6 +234,29 @@ describe('the revision at a time', () => {
     expect(found).to.deep.equal([20, 'GAP', 23]);
   });
 
+  it('is refused after a change whose clock is behind, because that change can be later than the time', async () => {
+    const member = await Member.start();
+    await putEach(member, 5);
+    await member.pass(10_000);
+    member.apply([put('mistake')], deploy, startMs - 3_600_000);
+    expect(await find(member, 10)).to.equal('CLOCKS');
+    await putEach(member, 5);
+    expect([await find(member, 10), await find(member, 17.5)]).to.deep.equal(['CLOCKS', 9]);
+  });
+
+  it('is unknown next to a record that an edit has made unreadable', async () => {
+    const member = await Member.start();
+    await putEach(member, 6);
+    const [name = ''] = member.disk.fileNames();
+    for (const key of ['"k4"', '"k7"']) {
+      const start = member.text.lastIndexOf('\n', member.text.indexOf(key)) + 1;
+      member.disk.overwrite(name, start, Buffer.from('#'));
+    }
+    const found = [];
+    for (const second of [1.5, 3.5, 4.5, 6.05]) found.push(await find(member, second));
+    expect(found).to.deep.equal([2, 'GAP', 5, 'GAP']);
+  });
+
   it('follows the log if batches pass each other, and is refused near a wrong clock', async () => {
     for (const [offsetMs, expected] of [
       [-500, 20],
