@@ -251,6 +251,8 @@ tests:
         values: '0x9 1x60'
       - series: 'synod_trail_gaps_total{job="synod",instance="slow",reason="overflow"}'
         values: '0x9 1x60'
+      - series: 'synod_trail_gaps_total{job="synod",instance="emptied",reason="altered"}'
+        values: '0x9 1x60'
       - series: 'synod_trail_gaps_total{job="synod",instance="crashed",reason="crash"}'
         values: '0x9 1x60'
       - series: 'process_start_time_seconds{job="synod",instance="crashed"}'
@@ -266,6 +268,7 @@ tests:
         exp_samples:
           - { labels: '{instance="full"}', value: 1 }
           - { labels: '{instance="slow"}', value: 1 }
+          - { labels: '{instance="emptied"}', value: 1 }
           - { labels: '{instance="crashed"}', value: 1 }
       - expr: count by (instance) (ALERTS{alertstate="firing"})
         eval_time: 60m

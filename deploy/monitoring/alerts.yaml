@@ -151,7 +151,7 @@ groups:
         # A crash declares its gap before the first scrape of the new process, so that counter begins above 0.
         expr: >-
           min_over_time(synod_trail_failing[1m]) == 1
-          or max without (reason) (increase(synod_trail_gaps_total{reason=~"overflow|snapshot"}[30m])) > 0
+          or max without (reason) (increase(synod_trail_gaps_total{reason=~"overflow|snapshot|altered"}[30m])) > 0
           or (max without (reason) (synod_trail_gaps_total{reason="crash"}) > 0 and time() - process_start_time_seconds < 1800)
         labels: { severity: warning }
         annotations:

@@ -102,6 +102,7 @@ export async function runReplica(config: ReplicaConfig): Promise<VotingReplica> 
     const loneClusterId = loneClusterIdOf(config, storage);
     const trail = trailDirectory && {
       disk: trailDirectory.disk,
+      sizeOf: trailDirectory.sizeOf,
       limitBytes: config.trail.maxBytes ?? defaultTrailBytes,
       ageLimitMs: config.trail.maxAgeMs,
     };

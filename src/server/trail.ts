@@ -1,7 +1,8 @@
-import { resolve } from 'node:path';
+import { stat } from 'node:fs/promises';
+import { join, resolve } from 'node:path';
 import { DirectoryInUse, lockLocally, type DirectoryLock } from '../nodejs/directory-lock.js';
 import { makeDirectories } from '../nodejs/directory.js';
-import { nodeDisk } from '../nodejs/disk.js';
+import { codeOf, nodeDisk } from '../nodejs/disk.js';
 import type { Disk } from '../storage/disk.js';
 import { defaultTrailBytes, leastTrailBytes } from './defaults.js';
 import { checkPositive, OptionsError } from './members.js';
@@ -49,6 +50,17 @@ export class TrailDirectory {
     this.disk = { ...disk, list: () => this.#prepare().then(() => disk.list()) };
   }
 
+  /** Returns 0 for a missing file. Creates the directory again if that was removed too. */
+  readonly sizeOf = async (name: string): Promise<number> => {
+    try {
+      return (await stat(join(this.#path, name))).size;
+    } catch (error) {
+      if (codeOf(error) !== 'ENOENT') throw error;
+      await this.#prepare();
+      return 0;
+    }
+  };
+
   async release(): Promise<void> {
     const lock = this.#lock;
     this.#lock = undefined;
@@ -57,8 +69,11 @@ export class TrailDirectory {
   }
 
   async #prepare(): Promise<void> {
-    if (this.#isPrepared) return;
-    await makeDirectories(this.#path);
+    const isNew = (await makeDirectories(this.#path)) !== undefined;
+    if (this.#isPrepared && !isNew) return;
+    this.#isPrepared = false;
+    await this.#lock?.release();
+    this.#lock = undefined;
     this.#lock = await lockLocally(this.#path, 'trail').catch((error: unknown) => {
       throw error instanceof DirectoryInUse
         ? new Error(`another replica writes its trail to ${this.#path}`)

@@ -23,6 +23,7 @@ export const gapReasons = [
   'snapshot',
   'overflow',
   'crash',
+  'altered',
 ] as const;
 export type GapReason = (typeof gapReasons)[number];
 

@@ -10,7 +10,7 @@ import { errorMessage } from '../runtime/errors.js';
 import type { Logger } from '../runtime/logger.js';
 import type { Disk, DiskFile } from '../storage/disk.js';
 import { nameOf, recoverFiles, type Position, type TrailFile } from './files.js';
-import { gapReasons, headOf, lineOf, parseLine, type GapReason } from './lines.js';
+import { gapReasons, headOf, lineOf, parseLine, type GapReason, type Head } from './lines.js';
 import { beforeFirstSlot, type Point, type Stretch } from './recorder.js';
 
 export interface TrailSettings {
@@ -18,6 +18,8 @@ export interface TrailSettings {
   readonly limitBytes: number;
   /** Default: no limit. */
   readonly ageLimitMs?: number | undefined;
+  /** Looks a file up by its name, and returns 0 if it is missing. Absent if no other program can change the files. */
+  readonly sizeOf?: (name: string) => Promise<number>;
   /** For tests: smaller files, and a smaller queue. */
   readonly fileBytes?: number;
   readonly queueBytes?: number;
@@ -129,13 +131,14 @@ export class TrailWriter {
     return this.#await(() => this.#sync());
   }
 
-  /** Syncs new lines, and applies the limit of age. */
+  /** Syncs new lines, applies the limit of age, and leaves a file that another program has altered. */
   maintain(): Promise<void> {
     return this.#await(async () => {
-      const { ageLimitMs = Infinity, unixTimeMs } = this.#options;
+      const { ageLimitMs = Infinity, unixTimeMs, sizeOf } = this.#options;
       const ageMs = unixTimeMs() - (this.#files.at(-1)?.head?.timeMs ?? Infinity);
-      if (ageMs > ageLimitMs / filesPerLimit && this.#hasRecords && this.#position.lineCount === 0)
-        await this.#beginFile();
+      const isOld = ageMs > ageLimitMs / filesPerLimit && this.#hasRecords;
+      const altered = sizeOf && (await this.#alteredHead(sizeOf));
+      if ((isOld || altered !== undefined) && this.#position.lineCount === 0) await this.#beginFile();
       await this.#write();
       if (!this.#isSynced) await this.#sync();
       await this.#prune();
@@ -246,19 +249,28 @@ export class TrailWriter {
     return (this.#files.at(-1)?.bytes ?? 0) + this.#text.length >= factor * fileBytes;
   }
 
+  /** Returns the head of the open file if its name no longer leads to what was written. Its records then count as lost. */
+  async #alteredHead(sizeOf: (name: string) => Promise<number>): Promise<Head | undefined> {
+    const last = this.#files.at(-1);
+    if (last === undefined || this.#file === undefined) return undefined;
+    return (await this.#persist(() => sizeOf(last.name))) === last.bytes ? undefined : last.head;
+  }
+
   /** The previous file is durable before the next one exists, so only the last can be torn. */
   async #beginFile(gap?: { readonly reason: GapReason; readonly after: Point }): Promise<void> {
-    const { disk, identity, unixTimeMs, logFrame, logger } = this.#options;
+    const { disk, identity, unixTimeMs, logFrame, logger, sizeOf } = this.#options;
     await this.#write();
     await this.#datasync();
+    const altered = sizeOf && (await this.#alteredHead(sizeOf));
     await this.#closeFile();
     const { nextSlot, revision } = this.#position;
     const point = gap?.after ?? { slot: nextSlot - 1, revision };
     const replacesHistory = gap?.reason === 'restore' || gap?.reason === 'migration';
-    const missing = gap && {
-      reason: gap.reason,
-      fromSlot: nextSlot,
-      fromRevision: replacesHistory ? 0 : revision + 1,
+    const reason = gap?.reason ?? (altered && 'altered');
+    const missing = reason && {
+      reason,
+      fromSlot: altered ? altered.slot + 1 : nextSlot,
+      fromRevision: replacesHistory ? 0 : (altered?.revision ?? revision) + 1,
     };
     const previous = this.#files.at(-1);
     const fields = {
@@ -268,7 +280,7 @@ export class TrailWriter {
       logFrame: logFrame(),
       previousBytes: previous?.bytes ?? 0,
     };
-    const head = Buffer.from(lineOf(unixTimeMs(), gap ? 'gap' : 'start', fields));
+    const head = Buffer.from(lineOf(unixTimeMs(), missing ? 'gap' : 'start', fields));
     const number = (previous?.number ?? 0) + 1;
     const name = nameOf(number);
     const file = await this.#persist(() => disk.open(name, { create: true }));
@@ -281,8 +293,8 @@ export class TrailWriter {
     this.#isSynced = false;
     this.#hasRecords = false;
     this.#followsOtherData = false;
-    if (gap !== undefined) {
-      this.gaps.set(gap.reason, (this.gaps.get(gap.reason) ?? 0) + 1);
+    if (reason !== undefined) {
+      this.gaps.set(reason, (this.gaps.get(reason) ?? 0) + 1);
       logger.warn('trail-gap', 'the trail has a gap', {
         ...missing,
         toSlot: point.slot,

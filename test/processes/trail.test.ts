@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { rm, writeFile } from 'node:fs/promises';
+import { readFile, rm, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Clerk } from '../../src/index.js';
@@ -93,6 +93,31 @@ describe('the trails of three processes', () => {
     expect((await runClient(['undo', 'key', '--to', time, ...at(1)])).stderr).to.include(
       'the trail has a gap',
     );
+  });
+
+  it('declare the loss and continue if their file is deleted or emptied, or their directory is removed', async () => {
+    await start(ids);
+    await cluster.client(1).put(put('key', 'lost'));
+    for (const id of ids) await history('key', ...at(id));
+    await rm(join(trailOf(1), 'trail-0000000001.jsonl'));
+    await truncate(join(trailOf(2), 'trail-0000000001.jsonl'));
+    await rm(trailOf(3), { recursive: true });
+    await until(
+      'all declare a gap',
+      hangLimitMs,
+      () => ids.every((id) => cluster.logOf(id).includes('trail-gap')) || undefined,
+    );
+    await cluster.client(1).put(put('key', 'kept'));
+    for (const id of ids) {
+      const { changes } = await history('key', ...at(id));
+      expect(changes.map(({ by }) => by?.address)).to.deep.equal(['127.0.0.1', undefined]);
+      expect(await readFile(join(trailOf(id), 'trail-0000000002.jsonl'), 'utf8')).to.match(
+        /^.*"reason":"altered","fromSlot":0,"fromRevision":2,[^]*"revision":3,.*"key":"key"/,
+      );
+      expect(await (await fetch(`http://${cluster.addresses[id - 1]}/metrics`)).text()).to.include(
+        'synod_trail_gaps_total{reason="altered"} 1',
+      );
+    }
   });
 
   it('do not keep a replica from serving if their directory is unusable, or is that of another', async () => {
