@@ -1,12 +1,18 @@
 /** Width of output for people. */
 export const lineWidth = 80;
 
+/** A longer cell, such as a key of a megabyte, does not widen its column in the other rows. */
+const widestColumn = 256;
+
 /** Aligns cells in columns, and returns a line for each row. */
 export function alignColumns(rows: readonly (readonly string[])[]): string[] {
-  const widthOf = (column: number) => Math.max(...rows.map((row) => row[column]?.length ?? 0));
+  const widths: number[] = [];
+  for (const row of rows)
+    for (const [column, { length }] of row.entries())
+      if (length <= widestColumn) widths[column] = Math.max(widths[column] ?? 0, length);
   return rows.map((row) =>
     row
-      .map((cell, column) => cell.padEnd(widthOf(column)))
+      .map((cell, column) => cell.padEnd(widths[column] ?? 0))
       .join('  ')
       .trimEnd(),
   );

@@ -125,6 +125,29 @@ describe('a cluster in which only replica 1 has a trail', () => {
     expect((await history('many/', '--prefix', '--limit', '2500', ...at)).changes).to.have.length(2500);
   });
 
+  it('finds the beginning of a mass deletion that has more keys than it reads from the trail', async () => {
+    const client = cluster.client(1);
+    const prefixes = Array.from({ length: 11 }, (_, index) => `mass/${index}/`);
+    for (const prefix of prefixes) {
+      const fill = (start: number) =>
+        Array.from({ length: 125 }, (_, index) => puts(`${prefix}${125 * start + index}`, ''));
+      await Promise.all(Array.from({ length: 80 }, (_, start) => client.txn(txn([], fill(start)))));
+    }
+    const first = Number(await revision()) + 1;
+    for (const prefix of prefixes) await client.deleteRange(remove(prefix, `${prefix}~`));
+    const { changes } = await history('mass/', '--prefix', '--limit', '3', ...at);
+    const deletions = changes.filter(({ kind }) => kind === 'delete');
+    expect(deletions.at(-1)?.revision).to.equal(first);
+    expect(deletions.reduce((sum, { keys }) => sum + keys, 0)).to.equal(110_000);
+  });
+
+  it('does not pad all lines to the length of one long key', async () => {
+    await cluster.client(1).put(put(`long/${'k'.repeat(100_000)}`, ''));
+    await cluster.client(1).put(put('long/short', ''));
+    const [, short] = (await synod('history', 'long/', '--prefix', ...at)).split('\n');
+    expect(short).to.have.length.below(100);
+  });
+
   describe('with authentication', () => {
     const as = (name: string) => [...at, ...loginFlags(cluster.path, name)];
     before(() => enableAuth(callAt(cluster.addresses[0]!)));

@@ -67,6 +67,12 @@ export async function readTrail(
     }
     if (counts.puts >= request.limit || counts.keys >= keysLimit) break;
   }
+  // An undo needs the first revision of a mass deletion, so the other sources must continue.
+  const first = request.revisions.fromRevision;
+  if (counts.puts < request.limit && request.author === undefined && fromRevision > first) {
+    gaps.push({ fromRevision: first, toRevision: fromRevision - 1 });
+    fromRevision = first;
+  }
   return { changes: changes.reverse(), gaps: gaps.reverse(), fromRevision, hasShards };
 }
 
