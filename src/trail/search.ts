@@ -206,14 +206,14 @@ export async function listChanges(
   return responseFrom(wanted.fromRevision);
 }
 
-/** Returns the time of the first change of a file; undefined if the file is damaged. */
+/** Returns the time of the first change of a file that has revisions; undefined if the file is damaged. */
 async function firstTimeIn(disk: Disk, file: TrailFile): Promise<number | undefined> {
   for (const limitBytes of [firstStampBytes, file.bytes]) {
     const content = await contentOf(disk, file, limitBytes);
     const [stamp] = content === undefined ? [] : stampsIn(content);
     if (content === undefined || stamp !== undefined) return stamp?.timeMs;
   }
-  return Infinity;
+  return undefined;
 }
 
 const refusal = (problem: Problem): FindRevisionResponse => ({ revision: 0, problem });
@@ -235,7 +235,6 @@ export async function findRevision(source: Source, timeMs: number): Promise<Find
       hasGapAfter = true;
       continue;
     }
-    if (firstMs === Infinity) continue;
     around = [{ ...revisions, file }, ...around.slice(0, 2)];
     earlierFiles = firstMs <= timeMs ? earlierFiles + 1 : 0;
     if (earlierFiles === 2) break;

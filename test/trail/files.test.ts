@@ -257,6 +257,14 @@ describe('the revision at a time', () => {
     expect(found).to.deep.equal([2, 'GAP', 5, 'GAP']);
   });
 
+  it('is unknown in a file that a program has written again in another form', async () => {
+    const member = await Member.start();
+    await putEach(member, 6);
+    const reordered = member.text.replaceAll(/^\{("time":"[^"]*"),("type":"\w*")/gm, '{$2,$1');
+    member.disk.overwrite(member.disk.fileNames()[0]!, 0, Buffer.from(reordered));
+    expect(await find(member, 3.5)).to.equal('GAP');
+  });
+
   it('follows the log if batches pass each other, and is refused near a wrong clock', async () => {
     for (const [offsetMs, expected] of [
       [-500, 20],
