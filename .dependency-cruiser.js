@@ -33,8 +33,10 @@ const layers = {
   status: ['replicated-log', 'rpc', 'runtime'],
   page: ['status', 'api', 'replica', 'state', 'rpc', 'runtime'],
   gateway: ['api', 'rpc', 'grpc-server', 'runtime'],
+  bootstrap: ['api', 'replica', 'engines', 'state', 'storage', 'nodejs', 'replicated-log', 'rpc', 'runtime'],
+  client: ['state', 'rpc', 'nodejs', 'runtime'],
   backup: [
-    'server',
+    'bootstrap',
     'client',
     'etcd-data',
     'api',
@@ -49,6 +51,7 @@ const layers = {
   ],
   server: [
     'backup',
+    'bootstrap',
     'etcd-data',
     'gateway',
     'page',
@@ -66,7 +69,6 @@ const layers = {
     'tls',
     'runtime',
   ],
-  client: ['state', 'rpc', 'nodejs', 'runtime'],
   check: ['client', 'state', 'runtime'],
   diagram: ['runtime'],
   sim: [
@@ -93,6 +95,7 @@ const layers = {
     'check',
     'client',
     'server',
+    'bootstrap',
     'page',
     'status',
     'api',
@@ -186,16 +189,6 @@ export default {
       from: { path: `^src/${folder}/` },
       to: { path: '^src/', pathNot: `^src/(${[folder, ...below].join('|')})/` },
     })),
-    {
-      name: 'backups-know-only-the-directory-of-the-server',
-      comment: 'A restore creates a data directory, and a save can read one.',
-      severity: 'error',
-      from: { path: '^src/backup/' },
-      to: {
-        path: '^src/server/',
-        pathNot: '/(cluster-id|defaults|engines|layout|members|scratch-state)\\.ts$',
-      },
-    },
     {
       name: 'simulator-runs-only-deterministic-backups',
       comment: 'These files receive clock, randomness and files from their caller.',

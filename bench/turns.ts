@@ -1,5 +1,5 @@
 import { Clerk } from '../src/client/clerk.js';
-import { defaultElectionTimeoutMs } from '../src/server/defaults.js';
+import { defaultElectionTimeoutMs } from '../src/bootstrap/defaults.js';
 import { puts, range, reads, remove, txn } from '../test/api/etcd/etcd-client.js';
 import { flaggedCluster, ids, type FlaggedCluster } from '../test/processes/flagged-cluster.js';
 import { hangLimitMs } from '../test/support/run-settings.js';

@@ -12,7 +12,7 @@ export const parts = {
   // These run against each version of etcd.
   moves: 'differential/fence-holes- differential/way-back- differential/gaps. differential/moves/',
   etcd: 'differential/',
-  units: `api/ bench/ check/ cli/ client/ conformance/ etcd-data/ examples/ fuzz/ gateway/ grpc-server/ interop/ mutants/ nodejs/
+  units: `api/ bench/ bootstrap/ check/ cli/ client/ conformance/ etcd-data/ examples/ fuzz/ gateway/ grpc-server/ interop/ mutants/ nodejs/
     replica/ replicated-log/ rpc/ runtime/ scripts/ server/ state/ status/ stress/ tls/ trail/ clients-page. package. tidy.`,
 };
 

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { basename, dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import * as server from '../src/server/index.js';
-import { version } from '../src/server/defaults.js';
+import { version } from '../src/bootstrap/defaults.js';
 import { freePorts } from './support/free-ports.js';
 import { hangLimitMs } from './support/run-settings.js';
 

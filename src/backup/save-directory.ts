@@ -12,8 +12,8 @@ import type { Slot } from '../replicated-log/ids.js';
 import { backupProblem } from '../state/shards/holdings.js';
 import { silentLogger } from '../runtime/logger.js';
 import { beginSnapshotFile } from '../storage/snapshots/files.js';
-import { engineNamed } from '../server/engines.js';
-import { findState, lockFiles } from '../server/layout.js';
+import { engineNamed } from '../bootstrap/engines.js';
+import { findState, lockFiles } from '../bootstrap/layout.js';
 import { SnapshotError } from './restore/errors.js';
 import { saveForEtcd, type SnapshotFormat } from './save.js';
 

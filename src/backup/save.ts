@@ -21,7 +21,7 @@ import { backupProblem } from '../state/shards/holdings.js';
 import { beginSnapshotFile, type SnapshotFileWriter } from '../storage/snapshots/files.js';
 import { crc32 } from '../runtime/crc32.js';
 import { SnapshotError } from './restore/errors.js';
-import { withScratchState } from '../server/scratch-state.js';
+import { withScratchState } from '../bootstrap/scratch-state.js';
 
 export type SnapshotFormat = 'synod' | 'etcd';
 

@@ -1,5 +1,5 @@
 import { Command, CommanderError, type Argument, type Option } from 'commander';
-import { version } from '../server/defaults.js';
+import { version } from '../bootstrap/defaults.js';
 import {
   exitCodes,
   interruptedExitCode,

@@ -9,8 +9,8 @@ import type { ServiceBackend } from '../replica/service-backend.js';
 import { errorMessage } from '../runtime/errors.js';
 import { BcryptPasswords } from './bcrypt.js';
 import type { NodeConfig } from './config.js';
-import { bcryptCosts, defaultTokenTtlMs } from './defaults.js';
-import { checkPositive, OptionsError } from './members.js';
+import { bcryptCosts, defaultTokenTtlMs } from '../bootstrap/defaults.js';
+import { checkPositive, OptionsError } from '../bootstrap/members.js';
 
 export type AccessFor = (replica: ServiceBackend) => AccessControl;
 

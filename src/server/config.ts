@@ -4,7 +4,7 @@ import type { MemberSettings } from '../api/etcd/cluster.js';
 import { serverAddress } from '../engines/primary-backup/ids.js';
 import type { ReplicaSettings } from '../replica/replica-options.js';
 import { defaultLogLimits } from '../replica/snapshots/compactor.js';
-import { fittingStateMemoryBytes } from './scratch-state.js';
+import { fittingStateMemoryBytes } from '../bootstrap/scratch-state.js';
 import { replicaId } from '../replicated-log/ids.js';
 import { formatAddress, isHttpUrl, isLoopback, parseAddress, type Address } from '../rpc/address.js';
 import { silentLogger, type Logger } from '../runtime/logger.js';
@@ -23,9 +23,9 @@ import {
   defaultJoinTimeoutMs,
   defaultPingIntervalMs,
   defaultWatchProgressIntervalMs,
-} from './defaults.js';
+} from '../bootstrap/defaults.js';
 import { planListeners, planPrimaryBackupListeners, type ListenerPlan } from './listeners.js';
-import { checkAddress, checkMembers, checkPositive, OptionsError, type Given } from './members.js';
+import { checkAddress, checkMembers, checkPositive, OptionsError, type Given } from '../bootstrap/members.js';
 import type {
   JoinClusterOptions,
   LoginOptions,

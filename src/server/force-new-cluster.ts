@@ -11,8 +11,8 @@ import { combineSurvivors, salvageState, type SalvageReport } from '../replica/d
 import { silentLogger, type Logger } from '../runtime/logger.js';
 import { backupProblem } from '../state/shards/holdings.js';
 import { writeState } from '../backup/save-directory.js';
-import { engineNamed } from './engines.js';
-import { ReplicaFiles } from './layout.js';
+import { engineNamed } from '../bootstrap/engines.js';
+import { ReplicaFiles } from '../bootstrap/layout.js';
 import { SnapshotError } from '../backup/restore/errors.js';
 import { restoreSnapshot } from '../backup/restore/restore.js';
 

@@ -8,7 +8,7 @@ import {
 import { formatBallot } from '../replicated-log/ballot.js';
 import type { LeaderStatus } from '../replica/engine.js';
 import type { PeerStatus, ReplicaStatus, ViewStatus, VotersStatus } from '../replica/status.js';
-import { buildInfo } from './build-info.js';
+import { buildInfo } from '../bootstrap/build-info.js';
 
 const peerToWire = ({ id, lastHeardMsAgo, ...peer }: PeerStatus): PeerMessage => ({
   ...peer,

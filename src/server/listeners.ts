@@ -1,6 +1,6 @@
 import { formatAddress, isWildcard, parseAddress, type Address } from '../rpc/address.js';
 import { peerAddressBeside, peerAddressOf } from './addresses.js';
-import { OptionsError, type Given } from './members.js';
+import { OptionsError, type Given } from '../bootstrap/members.js';
 import type { NodeOptions } from './options.js';
 
 /** The addresses on which a process listens. One of the two is undefined if clients and peers use a single listener. */

@@ -3,7 +3,7 @@ import { UnusableDirectory } from '../nodejs/directory.js';
 import type { Replica } from '../replica/replica.js';
 import type { Logger } from '../runtime/logger.js';
 import { stateVersionOf } from '../state/versions.js';
-import type { ReplicaFiles } from './layout.js';
+import type { ReplicaFiles } from '../bootstrap/layout.js';
 
 const checkIntervalMs = 100;
 const retryMs = 60_000;

@@ -4,9 +4,9 @@ import { realClock } from '../nodejs/clock.js';
 import { realRandom } from '../nodejs/random.js';
 import { omnipaxosEngine } from '../replica/omnipaxos-engine.js';
 import type { Slot } from '../replicated-log/ids.js';
-import { defaultElectionTimeoutMs } from './defaults.js';
+import { defaultElectionTimeoutMs } from '../bootstrap/defaults.js';
 import { OmnipaxosPeer } from './deprecated/omnipaxos-peer.js';
-import { checkPositive } from './members.js';
+import { checkPositive } from '../bootstrap/members.js';
 import {
   startStandalonePeer,
   type StandalonePeerOptions,

@@ -6,7 +6,7 @@ import type { SessionParameters } from '../state/limits.js';
 import type { Disk } from '../storage/disk.js';
 import type { BackupOptions } from '../backup/schedule.js';
 import type { IncomingCallOptions } from './interceptors/option.js';
-import type { MemberOption } from './members.js';
+import type { MemberOption } from '../bootstrap/members.js';
 import type { TracingOptions } from './monitoring/monitoring.js';
 import type { TlsOptions } from './tls.js';
 import type { TrailOptions } from './trail.js';

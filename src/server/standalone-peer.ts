@@ -12,7 +12,7 @@ import type { Journal } from '../storage/journal.js';
 import type { LogRecord } from '../storage/wal/record.js';
 import type { RecoveredLog } from '../storage/wal/write-ahead-log.js';
 import { serverFactory, type IncomingCallOptions } from './interceptors/option.js';
-import { checkMembers, type MemberOption } from './members.js';
+import { checkMembers, type MemberOption } from '../bootstrap/members.js';
 import { openPeerChannel } from './peer-channel.js';
 import { openStorage, type ReplicaStorage } from './storage.js';
 

@@ -17,10 +17,10 @@ import { ReadView } from '../state/read-view.js';
 import type { Disk } from '../storage/disk.js';
 import { StateFiles } from '../storage/state-files.js';
 import { lockUnlessReadOnly } from '../backup/save-directory.js';
-import { engineNamed } from './engines.js';
-import { findState, lockFiles, ReplicaFiles } from './layout.js';
+import { engineNamed } from '../bootstrap/engines.js';
+import { findState, lockFiles, ReplicaFiles } from '../bootstrap/layout.js';
 import { SnapshotError } from '../backup/restore/errors.js';
-import { fittingStateMemoryBytes } from './scratch-state.js';
+import { fittingStateMemoryBytes } from '../bootstrap/scratch-state.js';
 
 /** Sizes of the state file. */
 export interface Defragmented {

@@ -11,9 +11,9 @@ import { incarnation, type Incarnation, type ReplicaId } from '../replicated-log
 import type { Member } from '../replicated-log/peer-registry.js';
 import type { Disk } from '../storage/disk.js';
 import type { StorageFailure } from '../storage/errors.js';
-import { derivedClusterId } from './cluster-id.js';
-import { defaultEngine } from './defaults.js';
-import { ReplicaFiles, type Layout } from './layout.js';
+import { derivedClusterId } from '../bootstrap/cluster-id.js';
+import { defaultEngine } from '../bootstrap/defaults.js';
+import { ReplicaFiles, type Layout } from '../bootstrap/layout.js';
 
 export interface DirectoryOptions {
   /** Default: in memory. */

@@ -12,7 +12,7 @@ import { HandshakeLog } from '../tls/handshake-log.js';
 import type { ListenerTls } from '../tls/listener.js';
 import { peerRole, peerRoleOf } from '../tls/peer-role.js';
 import { certificateOf, type AllowedNames } from '../tls/verification.js';
-import type { Given } from './members.js';
+import type { Given } from '../bootstrap/members.js';
 import type { TlsForScheme } from './peer-channel.js';
 
 /** PEM files of a server. Changed files apply to new connections within seconds. */

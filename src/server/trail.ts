@@ -4,8 +4,8 @@ import { DirectoryInUse, lockLocally, type DirectoryLock } from '../nodejs/direc
 import { makeDirectories } from '../nodejs/directory.js';
 import { codeOf, nodeDisk } from '../nodejs/disk.js';
 import type { Disk } from '../storage/disk.js';
-import { defaultTrailBytes, leastTrailBytes } from './defaults.js';
-import { checkPositive, OptionsError } from './members.js';
+import { defaultTrailBytes, leastTrailBytes } from '../bootstrap/defaults.js';
+import { checkPositive, OptionsError } from '../bootstrap/members.js';
 
 /** The audit trail; see docs/operate/trail.md. */
 export interface TrailOptions {

@@ -21,8 +21,8 @@ function staticImportsOf(file: string): string[] {
 }
 
 /** Code of servers and simulations, except for constants. */
-const serverCode = /^(?:server|replica|engines|storage|sim)\//;
-const constants = ['server/build-info.js', 'server/defaults.js', 'sim/defaults.js'];
+const serverCode = /^(?:server|bootstrap|replica|engines|storage|sim)\//;
+const constants = ['bootstrap/build-info.js', 'bootstrap/defaults.js', 'sim/defaults.js'];
 const serverFiles = (files: readonly string[]): string[] =>
   files.filter((file) => serverCode.test(file) && !constants.includes(file));
 

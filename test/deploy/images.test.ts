@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { exitCodes } from '../../src/cli/errors.js';
-import { version } from '../../src/server/defaults.js';
+import { version } from '../../src/bootstrap/defaults.js';
 import { Lab } from './lab.js';
 
 describe('the images', () => {

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { parseAllDocuments } from 'yaml';
-import { version } from '../../src/server/defaults.js';
+import { version } from '../../src/bootstrap/defaults.js';
 import { Lab } from './lab.js';
 import { expectNoLoss } from './load.js';
 

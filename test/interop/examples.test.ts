@@ -5,7 +5,7 @@ import { cp, mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { KVServiceService as service } from '../../gen/synod/kv/v1/kv.js';
-import { version } from '../../src/server/defaults.js';
+import { version } from '../../src/bootstrap/defaults.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
 import { itWhenExhaustive, variantsOfRun } from '../support/exhaustive.js';
 import { freePorts } from '../support/free-ports.js';

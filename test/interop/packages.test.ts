@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { execFile } from 'node:child_process';
 import { cp, mkdir, readdir, readFile, stat, writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
-import { version } from '../../src/server/defaults.js';
+import { version } from '../../src/bootstrap/defaults.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
 import { startLocalCluster, type LocalCluster } from '../support/local-cluster.js';
 

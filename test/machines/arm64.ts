@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { randomBytes } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { version } from '../../src/server/defaults.js';
+import { version } from '../../src/bootstrap/defaults.js';
 import { freePorts } from '../support/free-ports.js';
 import { habits } from './habits.js';
 import { row, type Machine } from './machine.js';

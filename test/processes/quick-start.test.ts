@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { rm, symlink } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
-import { version } from '../../src/server/defaults.js';
+import { version } from '../../src/bootstrap/defaults.js';
 import { TestProcess } from '../support/process.js';
 import { temporaryDirectory } from './temporary-directory.js';
 

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { formatAddress, parseAddress } from '../../src/rpc/address.js';
 import { listenAddresses, planListeners, planPrimaryBackupListeners } from '../../src/server/listeners.js';
-import { OptionsError } from '../../src/server/members.js';
+import { OptionsError } from '../../src/bootstrap/members.js';
 import { thrown } from '../support/rejection.js';
 
 interface Given {

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { checkMembers, checkPositive, OptionsError, type MemberOption } from '../../src/server/members.js';
+import { checkMembers, checkPositive, OptionsError, type MemberOption } from '../../src/bootstrap/members.js';
 import { thrown } from '../support/rejection.js';
 
 const three: readonly MemberOption[] = [

@@ -3,7 +3,7 @@
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { ExternalSort } from '../../nodejs/external-sort.js';
-import { defaultEngine } from '../../server/defaults.js';
+import { defaultEngine } from '../../bootstrap/defaults.js';
 import { saveDirectory } from '../save-directory.js';
 import { SnapshotError } from './errors.js';
 import type { SavedFile } from './reader.js';

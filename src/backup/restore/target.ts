@@ -11,8 +11,8 @@ import { directoryContent, makeDirectories } from '../../nodejs/directory.js';
 import { fileMode, readOnlyDisk, syncNodeDirectory } from '../../nodejs/disk.js';
 import { realRandom } from '../../nodejs/random.js';
 import { DirectoryMismatch, restoreMarker, storedIdentity } from '../../replica/directory/identity.js';
-import { isReplicaFile } from '../../server/layout.js';
-import { scratchPrefix } from '../../server/scratch-state.js';
+import { isReplicaFile } from '../../bootstrap/layout.js';
+import { scratchPrefix } from '../../bootstrap/scratch-state.js';
 import { SnapshotError } from './errors.js';
 
 /** What a restore writes for one replica, or for a cluster of `synod dev`. */

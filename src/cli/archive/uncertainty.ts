@@ -1,6 +1,6 @@
 import type { Moment } from '../../backup/archive/archive.js';
 import type { UsersGap } from '../../backup/archive/users-at.js';
-import { unknownLeaseTtlSeconds } from '../../server/defaults.js';
+import { unknownLeaseTtlSeconds } from '../../bootstrap/defaults.js';
 import { counted } from '../format.js';
 
 const namedLeasesLimit = 10;

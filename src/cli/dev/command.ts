@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import type { AnyEngineName, EngineName } from '../../replica/engine.js';
 import type { ClientCredentials } from '../../rpc/client-channel.js';
 import { peerPortOffset } from '../../server/addresses.js';
-import { defaultEngine } from '../../server/defaults.js';
+import { defaultEngine } from '../../bootstrap/defaults.js';
 import { checkEngineFlags, givenFlags } from '../engine-flags.js';
 import { CommandFailure, exitCodes, wrongUsage, type ExitCode } from '../errors.js';
 import { loopbackAddresses } from '../flags.js';

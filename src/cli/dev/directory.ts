@@ -7,7 +7,7 @@ import { fileMode } from '../../nodejs/disk.js';
 import { incompleteRestore, restoreMarker } from '../../replica/directory/identity.js';
 import type { EngineName } from '../../replica/engine.js';
 import { describeSystemError } from '../../runtime/errors.js';
-import { defaultEngine } from '../../server/defaults.js';
+import { defaultEngine } from '../../bootstrap/defaults.js';
 import { decodeText } from '../../runtime/text.js';
 import { directoryRefused, storageFailure, type CommandFailure } from '../errors.js';
 import { votingEngines } from '../flags.js';

@@ -1,4 +1,4 @@
-import { majorityOf } from '../../server/members.js';
+import { majorityOf } from '../../bootstrap/members.js';
 import { counted, formatDuration } from '../format.js';
 import { ownCommand } from '../own-command.js';
 import { earlyExitLimit, earlyExitMs, type NextAction, type ProcessExit } from './supervisor.js';

@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import type { EngineName } from '../../replica/engine.js';
 import type { ClientCredentials } from '../../rpc/client-channel.js';
 import { peerAddressOf } from '../../server/addresses.js';
-import { majorityOf } from '../../server/members.js';
+import { majorityOf } from '../../bootstrap/members.js';
 import type { ServerTls } from '../../server/tls.js';
 import type { EndpointStatus, ReachableStatus } from '../../status/report.js';
 import { wrongUsage } from '../errors.js';

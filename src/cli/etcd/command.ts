@@ -2,7 +2,7 @@ import { apiVersion } from '../../api/etcd/maintenance.js';
 import { formatAddress, isLoopback } from '../../rpc/address.js';
 import type { Logger } from '../../runtime/logger.js';
 import type { ReplicaConfig } from '../../server/config.js';
-import { version } from '../../server/defaults.js';
+import { version } from '../../bootstrap/defaults.js';
 import { runReplica } from '../../server/start-replica.js';
 import { exitCodes, wrongUsage, type ExitCode } from '../errors.js';
 import { logLevels, pinoLogger } from '../logger.js';

@@ -15,9 +15,9 @@ import {
   defaultBackups,
   highestRequestLimits,
   lowestRequestLimits,
-} from '../../server/defaults.js';
-import { findState } from '../../server/layout.js';
-import { addressOfUrl, type Given } from '../../server/members.js';
+} from '../../bootstrap/defaults.js';
+import { findState } from '../../bootstrap/layout.js';
+import { addressOfUrl, type Given } from '../../bootstrap/members.js';
 import type { JoinClusterOptions, StartReplicaOptions } from '../../server/options.js';
 import type { RelayConfig } from '../../server/relay.js';
 import type { TrailOptions } from '../../server/trail.js';

@@ -6,7 +6,7 @@ import {
   urlWith,
   type MemberOption,
   type PeerUrlSettings,
-} from '../../server/members.js';
+} from '../../bootstrap/members.js';
 import { wrongUsage } from '../errors.js';
 import type { Settings } from './settings.js';
 

@@ -8,7 +8,7 @@ import type { Login } from '../../migration/login.js';
 import { Migration } from '../../migration/migration.js';
 import { rehearse } from '../../migration/rehearsal.js';
 import { Trial } from '../../migration/trial.js';
-import { withScratchState } from '../../server/scratch-state.js';
+import { withScratchState } from '../../bootstrap/scratch-state.js';
 import { exitCodes, wrongUsage, type ExitCode } from '../errors.js';
 import { formatSize } from '../format.js';
 import { printFields } from '../snapshot/commands.js';

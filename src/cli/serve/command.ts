@@ -7,8 +7,8 @@ import {
   type NodeConfig,
   type ReplicaConfig,
 } from '../../server/config.js';
-import { defaultEngine } from '../../server/defaults.js';
-import { OptionsError, type MemberOption } from '../../server/members.js';
+import { defaultEngine } from '../../bootstrap/defaults.js';
+import { OptionsError, type MemberOption } from '../../bootstrap/members.js';
 import type { RunningReplica } from '../../server/services/client-services.js';
 import { runReplica } from '../../server/start-replica.js';
 import type { ExitCode } from '../errors.js';

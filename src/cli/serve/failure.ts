@@ -11,7 +11,7 @@ import { ListenError } from '../../rpc/server.js';
 import { errorMessage } from '../../runtime/errors.js';
 import { CredentialsError } from '../../tls/credentials.js';
 import { JoinError } from '../../server/join.js';
-import { OptionsError } from '../../server/members.js';
+import { OptionsError } from '../../bootstrap/members.js';
 import { StorageDamage, StorageFailure } from '../../storage/errors.js';
 import { CommandFailure, isNoSpace, toCommandFailure, type FailureKind } from '../errors.js';
 import { oneLine } from '../../runtime/printable.js';

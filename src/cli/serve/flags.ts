@@ -17,7 +17,7 @@ import {
   highestRequestLimits,
   leastTrailBytes,
   lowestRequestLimits,
-} from '../../server/defaults.js';
+} from '../../bootstrap/defaults.js';
 import {
   dataDirOption,
   defaultPort,

@@ -4,7 +4,7 @@ import { abandonWork } from '../../nodejs/forced-exit.js';
 import { manageMemory } from '../../nodejs/memory-policy.js';
 import type { Logger } from '../../runtime/logger.js';
 import { TableDamage } from '../../runtime/table.js';
-import { buildInfo } from '../../server/build-info.js';
+import { buildInfo } from '../../bootstrap/build-info.js';
 import { CommandFailure, exitCodes, type ExitCode } from '../errors.js';
 import { whenAborted, type Terminal } from '../terminal.js';
 import { startFailure, stopFailure } from './failure.js';

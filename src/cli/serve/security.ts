@@ -1,7 +1,7 @@
 import { isLoopback, parseAddress } from '../../rpc/address.js';
 import type { NodeConfig } from '../../server/config.js';
 import { listenAddresses } from '../../server/listeners.js';
-import { OptionsError } from '../../server/members.js';
+import { OptionsError } from '../../bootstrap/members.js';
 import type { PeerTls, ServerTls } from '../../server/tls.js';
 import type { Terminal } from '../terminal.js';
 

@@ -4,7 +4,7 @@ import {
   type JoinResponse,
 } from '../../../gen/synod/shard/v1/shard.js';
 import { printable } from '../../runtime/printable.js';
-import { lostAfterMs } from '../../server/defaults.js';
+import { lostAfterMs } from '../../bootstrap/defaults.js';
 import type { ClientFlags } from '../client.js';
 import { CommandFailure, wrongUsage, type ExitCode } from '../errors.js';
 import { formatDuration } from '../format.js';

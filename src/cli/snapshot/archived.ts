@@ -6,7 +6,7 @@ import { describeSystemError } from '../../runtime/errors.js';
 import type { Moment } from '../../backup/archive/archive.js';
 import { planRestore, type PlannedRestore, type RestoredMembers } from '../../backup/archive/restores.js';
 import type { GapEnd } from '../../backup/archive/users-at.js';
-import type { MemberOption } from '../../server/members.js';
+import type { MemberOption } from '../../bootstrap/members.js';
 import { saveRestoredAsEtcd } from '../../backup/restore/restore.js';
 import { findMoment, momentText, openArchive } from '../archive/moment.js';
 import { formatTime } from '../archive/time.js';

@@ -1,6 +1,6 @@
 import { Argument, Option } from 'commander';
 import type { EngineName } from '../../replica/engine.js';
-import { defaultEngine, defaultRevisionBump } from '../../server/defaults.js';
+import { defaultEngine, defaultRevisionBump } from '../../bootstrap/defaults.js';
 import { historyOption, parseRevision } from '../archive/definition.js';
 import { parseTime } from '../archive/time.js';
 import {

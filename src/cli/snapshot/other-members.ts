@@ -1,4 +1,4 @@
-import { defaultEngine } from '../../server/defaults.js';
+import { defaultEngine } from '../../bootstrap/defaults.js';
 import { formatTime } from '../archive/time.js';
 import { shellWord } from '../format.js';
 import type { ArchivedRestore, RestoreFlags } from './archived.js';

@@ -6,7 +6,7 @@ import { peerAddressOf } from '../../server/addresses.js';
 import { restoreSnapshot, type RestoredSnapshot } from '../../backup/restore/restore.js';
 import { savedGroups } from '../../backup/restore/selection.js';
 import { foundersAdvice } from '../../server/founders.js';
-import { OptionsError, type MemberOption } from '../../server/members.js';
+import { OptionsError, type MemberOption } from '../../bootstrap/members.js';
 import { replicaAddresses } from '../dev/command.js';
 import { firstNames, listDirectory, replicaDirectory, writeClusterConfig } from '../dev/directory.js';
 import { CommandFailure, directoryRefused, exitCodes, wrongUsage, type ExitCode } from '../errors.js';

@@ -1,4 +1,4 @@
-import { buildInfo } from '../../server/build-info.js';
+import { buildInfo } from '../../bootstrap/build-info.js';
 import type { ExitCode } from '../errors.js';
 import { alignColumns } from '../layout.js';
 import { printResult, type Terminal } from '../terminal.js';

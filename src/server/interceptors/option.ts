@@ -4,7 +4,7 @@ import type { ServerPools } from '../../grpc-server/server.js';
 import { memoryLimitBytes, usableHeapBytes } from '../../nodejs/memory.js';
 import { Server } from '../../rpc/server.js';
 import { MemoryPlan } from '../../runtime/memory-plan.js';
-import type { Given } from '../members.js';
+import type { Given } from '../../bootstrap/members.js';
 
 /** Options that apply to the calls that a server receives. */
 export interface IncomingCallOptions {

@@ -5,7 +5,7 @@ import type { Space } from '../../replica/service-backend.js';
 import type { PeerStatus, ReplicaStatus } from '../../replica/status.js';
 import { expiriesOf } from '../../tls/credentials.js';
 import type { Backups } from '../../backup/schedule.js';
-import { buildInfo } from '../build-info.js';
+import { buildInfo } from '../../bootstrap/build-info.js';
 import type { ReplicaTls } from '../tls.js';
 import type { CallCounters, MethodCounters } from './call-counters.js';
 import { etcdMetrics, type EtcdMetricSources } from './etcd-metrics.js';

@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { diskSpace } from '../../nodejs/disk-space.js';
 import type { CallObserver } from '../../grpc-server/call.js';
 import { silentLogger, type Logger } from '../../runtime/logger.js';
-import type { Given } from '../members.js';
+import type { Given } from '../../bootstrap/members.js';
 import { CallCounters } from './call-counters.js';
 import { CommitTimes } from './commit-times.js';
 import { LogTimes } from './log-times.js';

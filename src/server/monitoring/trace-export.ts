@@ -7,7 +7,7 @@ import {
   type SpanExporter,
 } from '@opentelemetry/sdk-trace';
 import type { Logger } from '../../runtime/logger.js';
-import { version } from '../defaults.js';
+import { version } from '../../bootstrap/defaults.js';
 
 /** Creates a provider that sends all its spans. It is not registered globally: a program that embeds a replica may have its own. */
 export function exportingProvider(endpoint: string, instance: string, logger: Logger): TracerProvider {

@@ -1,5 +1,5 @@
 import type { Logger } from '../../runtime/logger.js';
-import { defaultTraceRatio } from '../defaults.js';
+import { defaultTraceRatio } from '../../bootstrap/defaults.js';
 
 /** Which calls are traced. */
 export interface Sampling {

@@ -22,7 +22,7 @@ import type { CallContext } from '../../rpc/handlers.js';
 import { requestedCluster } from '../../rpc/metadata.js';
 import { parseTraceparent, traceparentKey, type TraceParent } from '../../rpc/traceparent.js';
 import type { Logger } from '../../runtime/logger.js';
-import { version } from '../defaults.js';
+import { version } from '../../bootstrap/defaults.js';
 import { operationNames } from './call-counters.js';
 import { TracedSignal, type CommandTimes, type Interval } from './log-times.js';
 import { exportingProvider } from './trace-export.js';

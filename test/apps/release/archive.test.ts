@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { version } from '../../../src/server/defaults.js';
+import { version } from '../../../src/bootstrap/defaults.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../../processes/temporary-directory.js';
 import { guide, runOnNewMachine, serving } from './new-machine.js';
 import { tree } from './tree.js';

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { execFileSync, spawnSync, type SpawnSyncReturns } from 'node:child_process';
 import { existsSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { version } from '../../../src/server/defaults.js';
+import { version } from '../../../src/bootstrap/defaults.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../../processes/temporary-directory.js';
 import { guide, runOnNewMachine, serving } from './new-machine.js';
 import { tree as usualTree } from './tree.js';

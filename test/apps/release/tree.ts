@@ -1,5 +1,5 @@
 import { resolve } from 'node:path';
-import { version } from '../../../src/server/defaults.js';
+import { version } from '../../../src/bootstrap/defaults.js';
 
 /** The unpacked archive that `make release` has built for this machine. */
 export const tree = resolve(

@@ -8,7 +8,7 @@ import {
 } from '../../../src/index.js';
 import { compareBallots, formatBallot, type Ballot } from '../../../src/replicated-log/ballot.js';
 import type { Random } from '../../../src/runtime/random.js';
-import { defaultElectionTimeoutMs } from '../../../src/server/defaults.js';
+import { defaultElectionTimeoutMs } from '../../../src/bootstrap/defaults.js';
 import { AppliedLogs } from '../applied-logs.js';
 import type { CutMode } from '../link-faults.js';
 import { heads } from '../random-choices.js';

@@ -6,7 +6,7 @@ import { ViewServer } from '../../../src/engines/primary-backup/view-server.js';
 import { serveViews } from '../../../src/engines/primary-backup/view-service.js';
 import { Server } from '../../../src/rpc/server.js';
 import { silentLogger } from '../../../src/runtime/logger.js';
-import { defaultDeadPings, defaultPingIntervalMs } from '../../../src/server/defaults.js';
+import { defaultDeadPings, defaultPingIntervalMs } from '../../../src/bootstrap/defaults.js';
 import { handlerHooks } from '../../../src/server/services/client-services.js';
 import { FakeClock } from '../../support/fake-clock.js';
 import type { Observed } from '../report.js';

@@ -13,7 +13,7 @@ import type { ReplicaSettings } from '../replica/replica-options.js';
 import type { ReplicaId } from '../replicated-log/ids.js';
 import type { Member, PeerRegistry } from '../replicated-log/peer-registry.js';
 import type { Server } from '../rpc/server.js';
-import { peerServiceLink } from './services/peer.js';
+import { peerServiceLink } from './peer-service.js';
 
 export const paxosOverGrpc: EngineOverGrpc<PaxosLink, RecoveredPaxos, PaxosEngine> = {
   factory: paxosEngine,

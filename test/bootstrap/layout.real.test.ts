@@ -16,7 +16,7 @@ import { silentLogger } from '../../src/runtime/logger.js';
 import { replicaConfig, type ReplicaConfig } from '../../src/server/config.js';
 import { saveDirectory } from '../../src/backup/save-directory.js';
 import { forceNewCluster } from '../../src/server/force-new-cluster.js';
-import { findState, newMemberDirectory, ReplicaFiles } from '../../src/server/layout.js';
+import { findState, newMemberDirectory, ReplicaFiles } from '../../src/bootstrap/layout.js';
 import type { RunningReplica } from '../../src/server/services/client-services.js';
 import { SnapshotError } from '../../src/backup/restore/errors.js';
 import { runReplica } from '../../src/server/start-replica.js';

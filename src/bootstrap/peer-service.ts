@@ -3,27 +3,27 @@ import {
   PeerServiceService as definition,
   type JoinRequest,
   type JoinResponse,
-} from '../../../gen/synod/peer/v1/peer.js';
-import { foundRenewalsCodec, renewalQueryCodec } from '../../replica/lease-wire.js';
-import { helloCodec } from '../../replica/membership/handshake-wire.js';
-import { joinedClusterToWire, joinRequestFromWire } from '../../replica/membership/join-wire.js';
-import type { Replica } from '../../replica/replica.js';
-import type { CommonLink } from '../../replica/replica-options.js';
-import { pullRequestCodec, transferChunkCodec } from '../../replica/snapshots/transfer-wire.js';
-import type { ReplicaId } from '../../replicated-log/ids.js';
-import type { PeerRegistry } from '../../replicated-log/peer-registry.js';
-import { invalidArgument } from '../../replica/call-errors.js';
-import { serveUnary, type CallContext } from '../../rpc/handlers.js';
+} from '../../gen/synod/peer/v1/peer.js';
+import { foundRenewalsCodec, renewalQueryCodec } from '../replica/lease-wire.js';
+import { helloCodec } from '../replica/membership/handshake-wire.js';
+import { joinedClusterToWire, joinRequestFromWire } from '../replica/membership/join-wire.js';
+import type { Replica } from '../replica/replica.js';
+import type { CommonLink } from '../replica/replica-options.js';
+import { pullRequestCodec, transferChunkCodec } from '../replica/snapshots/transfer-wire.js';
+import type { ReplicaId } from '../replicated-log/ids.js';
+import type { PeerRegistry } from '../replicated-log/peer-registry.js';
+import { invalidArgument } from '../replica/call-errors.js';
+import { serveUnary, type CallContext } from '../rpc/handlers.js';
 import {
   countMalformed,
   peerCall,
   peerStream,
   servePeerMethod,
   servePeerStream,
-} from '../../rpc/peer-method.js';
-import { periodicCall, servePeriodicMethod } from '../../rpc/periodic-method.js';
-import type { Server } from '../../rpc/server.js';
-import { errorMessage } from '../../runtime/errors.js';
+} from '../rpc/peer-method.js';
+import { periodicCall, servePeriodicMethod } from '../rpc/periodic-method.js';
+import type { Server } from '../rpc/server.js';
+import { errorMessage } from '../runtime/errors.js';
 
 /** Serves `synod.peer.v1.PeerService`. */
 export function servePeer(
