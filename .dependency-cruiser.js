@@ -126,7 +126,7 @@ const codecs = [
   '^src/state/(codec/|parts/|writes/entry)',
   '^src/(api|trail)/',
   // The state of shards and the record of a changeover are kept in their messages.
-  '^src/state/changeover\\.ts$',
+  '^src/state/import/changeover\\.ts$',
   '^src/(state|replica|sim)/shards/',
   '^src/sim/(auth|archive|quotas)/',
   '^src/sim/monitors/trail\\.ts$',

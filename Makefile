@@ -13,7 +13,7 @@ PIP_INSTALL := pip install --quiet --disable-pip-version-check --no-compile -r
 # Arguments for `make run`, `make mutants` and `make bench`, for instance ARGS='--replicas 5'.
 ARGS ?=
 
-# The tests to run in place of a whole tier, for instance TEST=state/sessions or TEST='engines/**'.
+# The tests to run in place of a whole tier, for instance TEST=state/sessions/sessions or TEST='engines/**'.
 TEST ?=
 # The source files to run in place of the usual ones of each tier, for instance FILES=test/processes/tls.test.ts.
 FILES =

@@ -12,7 +12,7 @@ import { CallError } from '../rpc/call-error.js';
 import { openQuietChannel, streamCall } from '../rpc/channel.js';
 import { openClientChannel, type ClientCredentials } from '../rpc/client-channel.js';
 import type { Timer } from '../runtime/clock.js';
-import { isProvenCopy } from '../state/import-steps.js';
+import { isProvenCopy } from '../state/import/steps.js';
 import { defaultSessionParameters } from '../state/limits.js';
 import { KeyValueStateMachine } from '../state/machine.js';
 import { emptyStore } from '../state/mvcc/store.js';

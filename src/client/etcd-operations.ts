@@ -8,7 +8,7 @@ import { CallError, toCallError, type CallReason } from '../rpc/call-error.js';
 import { withDeadline } from '../runtime/abort.js';
 import { bufferOf } from '../runtime/bytes.js';
 import type { Clock } from '../runtime/clock.js';
-import { chainHash } from '../state/fnv.js';
+import { chainHash } from '../state/texts/fnv.js';
 import { valueLimitBytes } from '../state/limits.js';
 import { clientId, type Operation, type Request, type Result } from '../state/operation.js';
 import { withCallWindow } from './call-window.js';

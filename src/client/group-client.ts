@@ -3,7 +3,7 @@ import type { CallOptions } from '../rpc/call.js';
 import { withDeadline } from '../runtime/abort.js';
 import { Cancellation, type CancelSignal } from '../runtime/cancellation.js';
 import type { Clock } from '../runtime/clock.js';
-import { ClientSession, sessionFor, type OpenedSession } from '../state/client-session.js';
+import { ClientSession, sessionFor, type OpenedSession } from '../state/sessions/client-session.js';
 import type { ClientId, Operation, Request, Result, Session, WriteOperation } from '../state/operation.js';
 import type { EndpointSelector, Locate, Location, ReplicaConnection } from './endpoint-selector.js';
 import { ClerkError } from './errors.js';

@@ -3,7 +3,7 @@
  * a session of its own. A write that was sent keeps its session and its sequence, so it still executes at most once (R8).
  */
 import { toBinaryString } from '../runtime/bytes.js';
-import type { ClientSession, OpenedSession } from '../state/client-session.js';
+import type { ClientSession, OpenedSession } from '../state/sessions/client-session.js';
 import { quotaCountLimit } from '../state/limits.js';
 import type { Bytes } from './store.js';
 

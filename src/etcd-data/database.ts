@@ -4,7 +4,7 @@ import { AlarmMember } from '../../gen/etcdserverpb/rpc.js';
 import { KeyValue } from '../../gen/mvccpb/kv.js';
 import { bufferOf, toBinaryString } from '../runtime/bytes.js';
 import type { Auth, Permission, StoredUser } from '../state/auth/auth.js';
-import type { ImportAction, ImportedLease } from '../state/import-steps.js';
+import type { ImportAction, ImportedLease } from '../state/import/steps.js';
 import type { ImportedChange } from '../state/mvcc/import.js';
 import type { SnapshotHeader } from '../state/snapshot/format.js';
 import { decodeChunk } from '../state/snapshot/wire.js';

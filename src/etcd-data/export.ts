@@ -15,9 +15,9 @@ import { initialAdministration, type Administration } from '../state/administrat
 import { byName, type Auth } from '../state/auth/auth.js';
 import type { Lease } from '../state/mvcc/leases.js';
 import { emptyStore, type StoreView } from '../state/mvcc/store.js';
-import { Sessions } from '../state/sessions.js';
+import { Sessions } from '../state/sessions/sessions.js';
 import { createSnapshot, type StateView } from '../state/snapshot/writer.js';
-import { VersionedTexts } from '../state/versioned-texts.js';
+import { VersionedTexts } from '../state/texts/versioned-texts.js';
 import type { Entry } from './bolt-format.js';
 import { encodeMetaPages, encodePages, pageBytes, pagesOf, type NewEntry, type Page } from './bolt-writer.js';
 import { keptVersions } from './kept-versions.js';

@@ -1,4 +1,4 @@
-import { importStepProblem, type ImportAction, type ImportStep } from '../state/import-steps.js';
+import { importStepProblem, type ImportAction, type ImportStep } from '../state/import/steps.js';
 import type { KeyValueStateMachine } from '../state/machine.js';
 import { inSteps, leasesInSteps, type EtcdDatabase } from './database.js';
 import { ownBucket } from './messages.js';

@@ -7,7 +7,7 @@ import {
 import { inSteps, type EtcdDatabase } from '../etcd-data/database.js';
 import type { Auth } from '../state/auth/auth.js';
 import { importStepToWire } from '../state/codec/administration-wire.js';
-import { importStepProblem, type ImportAction } from '../state/import-steps.js';
+import { importStepProblem, type ImportAction } from '../state/import/steps.js';
 import type { ImportedChange } from '../state/mvcc/import.js';
 import { initialCounters } from '../state/mvcc/store.js';
 import { Backlog } from './backlog.js';

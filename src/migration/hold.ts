@@ -7,7 +7,7 @@ import {
   possibleLoss,
   type Changeover,
   type FenceObservation,
-} from '../state/changeover.js';
+} from '../state/import/changeover.js';
 import type { FenceOptions } from './conditions.js';
 import { importStateOf, sendStep } from './copy.js';
 import { MigrationError, OtherMove, poll } from './endpoints.js';

@@ -3,7 +3,7 @@ import { Metadata, type Client } from '@grpc/grpc-js';
 import { LeaseService } from '../../gen/etcdserverpb/rpc.js';
 import { leasesInSteps } from '../etcd-data/database.js';
 import { duplexCall } from '../rpc/channel.js';
-import type { ImportAction } from '../state/import-steps.js';
+import type { ImportAction } from '../state/import/steps.js';
 import type { ImportedChange } from '../state/mvcc/import.js';
 import { MigrationError, type Endpoints } from './endpoints.js';
 import { forEachConcurrently, grantedSecondsOf, leaseIdsOf, leasesWithKeys } from './reads.js';

@@ -1,7 +1,7 @@
 import type { ApplyResponse } from '../../gen/synod/admin/v1/admin.js';
 import { fromBinaryString } from '../runtime/bytes.js';
 import type { Auth } from '../state/auth/auth.js';
-import { hasChangedOver, isFencing } from '../state/changeover.js';
+import { hasChangedOver, isFencing } from '../state/import/changeover.js';
 import type { ImportedChange } from '../state/mvcc/import.js';
 import { checkTwoClusters } from './addresses.js';
 import { Copy, importStateOf, isRestricted, type Clusters, type MigrationOptions } from './copy.js';

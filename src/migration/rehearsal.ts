@@ -10,7 +10,7 @@ import { errorMessage } from '../runtime/errors.js';
 import { defaultSessionParameters } from '../state/limits.js';
 import { KeyValueStateMachine } from '../state/machine.js';
 import { liveBytesOf } from '../state/mvcc/version.js';
-import { usedBytes } from '../state/quota.js';
+import { usedBytes } from '../state/quotas/quota.js';
 import { checkTwoClusters } from './addresses.js';
 import { foreignAlarm } from './alarm.js';
 import { timeComparison } from './compare.js';

@@ -34,7 +34,7 @@ import {
 import type { MethodTable } from '../api/table.js';
 import { metadataOf } from '../rpc/metadata.js';
 import { fromBinaryString } from '../runtime/bytes.js';
-import type { ReadView } from '../state/read-view.js';
+import type { ReadView } from '../state/reads/read-view.js';
 
 const revision = z.int().nonnegative();
 const storeQuery = z.object({

@@ -2,7 +2,7 @@ import type { User } from '../api/access/policy.js';
 import { endOf, oneKey, unlimited, withPrefix, type KeyRange } from '../state/mvcc/key-range.js';
 import { laneCount } from '../state/mvcc/lanes.js';
 import { isTimed } from '../state/mvcc/leases.js';
-import type { ReadView } from '../state/read-view.js';
+import type { ReadView } from '../state/reads/read-view.js';
 import { revisionOf, isTombstone, type LeaseId, type Version } from '../state/mvcc/version.js';
 import type { KeyChange, KeyDetail, KeyRow, LeaseView, StoreQuery, StoreView } from './protocol.js';
 import { TextMap } from '../runtime/text-map.js';

@@ -12,7 +12,7 @@ import { valueLimitBytes, type SessionParameters } from '../state/limits.js';
 import type { LeaseId } from '../state/mvcc/version.js';
 import { postponed, type GetOperation, type Result } from '../state/operation.js';
 import { openSessionCommand } from '../state/parts/sessions.js';
-import type { ReadView } from '../state/read-view.js';
+import type { ReadView } from '../state/reads/read-view.js';
 import { operationProblem, requestIdProblem, sessionProblem } from '../state/validate.js';
 import { leaseProblem } from '../state/writes/checks.js';
 import {

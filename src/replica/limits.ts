@@ -9,7 +9,7 @@ import {
 } from '../state/limits.js';
 import type { KeyValueStateMachine } from '../state/machine.js';
 import { untilCompacted } from '../state/mvcc/history.js';
-import { applyLimitsCommand, hasAlarm, usedBytes, type SetLimits } from '../state/quota.js';
+import { applyLimitsCommand, hasAlarm, usedBytes, type SetLimits } from '../state/quotas/quota.js';
 import { sizeText } from '../state/shards/room.js';
 import { allKeys, quotedKey } from '../state/shards/spans.js';
 import { addSpace, firstCursor, spaceSums, type SpaceCursor } from '../state/usage/space.js';

@@ -13,9 +13,9 @@ import { coversEarlierCopies, decodeResult, encodeResult } from '../state/codec/
 import { defaultRequestLimits, type SessionParameters } from '../state/limits.js';
 import { KeyValueStateMachine, type ApplyObserver } from '../state/machine.js';
 import type { Result } from '../state/operation.js';
-import { ReadView } from '../state/read-view.js';
+import { ReadView } from '../state/reads/read-view.js';
 import { withMembership } from '../state/versions.js';
-import { WaitingResponses } from '../state/waiting-responses.js';
+import { WaitingResponses } from '../state/reads/waiting-responses.js';
 import { KeyValueFrontend } from './frontend.js';
 import { ReadProbe } from './read-probe.js';
 import type { RequestQueue } from './request-queue.js';

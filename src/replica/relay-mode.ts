@@ -6,8 +6,8 @@
 import type { CancelSignal } from '../runtime/cancellation.js';
 import type { Clock } from '../runtime/clock.js';
 import type { Logger } from '../runtime/logger.js';
-import { hasChangedOver, isFencing, type RelayRoute } from '../state/changeover.js';
-import type { ImportAction } from '../state/import-steps.js';
+import { hasChangedOver, isFencing, type RelayRoute } from '../state/import/changeover.js';
+import type { ImportAction } from '../state/import/steps.js';
 import type { ServiceBackend } from './service-backend.js';
 
 export type RelayMode = 'holding' | 'relaying' | 'serving';

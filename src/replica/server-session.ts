@@ -5,7 +5,7 @@ import { CallError } from '../rpc/call-error.js';
 import { abortable } from '../runtime/abort.js';
 import type { CancelSignal } from '../runtime/cancellation.js';
 import type { Random } from '../runtime/random.js';
-import { ClientSession, sessionFor, type OpenedSession } from '../state/client-session.js';
+import { ClientSession, sessionFor, type OpenedSession } from '../state/sessions/client-session.js';
 import { encodeCommand } from '../state/codec/command.js';
 import {
   encodeWriteCommand,
@@ -15,7 +15,7 @@ import {
 } from '../state/codec/encoded-write.js';
 import type { SessionParameters } from '../state/limits.js';
 import type { Result } from '../state/operation.js';
-import { replicasOwner } from '../state/owner.js';
+import { replicasOwner } from '../state/sessions/owner.js';
 import { openSessionCommand } from '../state/parts/sessions.js';
 import { sessionlessWriteError } from './call-errors.js';
 

@@ -7,7 +7,7 @@ import { answerProbe } from '../rpc/relay-probe.js';
 import type { Gate } from '../rpc/server.js';
 import { errorMessage } from '../runtime/errors.js';
 import type { Logger } from '../runtime/logger.js';
-import type { RelayRoute } from '../state/changeover.js';
+import type { RelayRoute } from '../state/import/changeover.js';
 
 export interface RelayConfig {
   readonly listen: Address;

@@ -13,7 +13,7 @@ import { salvageState } from '../replica/directory/salvage.js';
 import { StateKeeper } from '../replica/state-file/keeper.js';
 import { silentLogger, type Logger } from '../runtime/logger.js';
 import type { KeyValueStateMachine } from '../state/machine.js';
-import { ReadView } from '../state/read-view.js';
+import { ReadView } from '../state/reads/read-view.js';
 import type { Disk } from '../storage/disk.js';
 import { StateFiles } from '../storage/state-files.js';
 import { lockUnlessReadOnly } from '../backup/save-directory.js';

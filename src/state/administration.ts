@@ -1,8 +1,8 @@
 import type { SliceBudget, Sliced } from '../runtime/time-slices.js';
 import { formerWriteGrant, grantsOf, initialAuth, type Auth } from './auth/auth.js';
 import { canWithdraw, changeAuth, type AuthChange } from './auth/changes.js';
-import type { Changeover, Freeze, ImportSource, Relays } from './changeover.js';
-import { LeaseCoverage } from './lease-coverage.js';
+import type { Changeover, Freeze, ImportSource, Relays } from './import/changeover.js';
+import { LeaseCoverage } from './reads/lease-coverage.js';
 import type { ImportedChange, ImportedPart } from './mvcc/import.js';
 import type { StoreOperation } from './mvcc/operation.js';
 import type { VersionedStore } from './mvcc/store.js';
@@ -10,7 +10,7 @@ import type { StoreRefusal, TransactionOperation } from './mvcc/transaction.js';
 import type { LeaseId } from './mvcc/version.js';
 import type { PrefixUse } from './quotas/meter.js';
 import type { QuotaTable } from './quotas/table.js';
-import type { Owner } from './owner.js';
+import type { Owner } from './sessions/owner.js';
 import type { DataOrigin, Sharding, ShardMap } from './shards/messages.js';
 import type { StateVersion } from './versions.js';
 

@@ -1,12 +1,12 @@
 import type { Login } from './administration.js';
 import type { AuthChange } from './auth/changes.js';
-import type { ImportStep } from './import-steps.js';
+import type { ImportStep } from './import/steps.js';
 import type { StoreOperation } from './mvcc/operation.js';
 import type { Outcome, StoreRefusal } from './mvcc/transaction.js';
 import type { LeaseId } from './mvcc/version.js';
 import type { MemberCommand, MemberResult } from '../replicated-log/membership.js';
-import type { Owner } from './owner.js';
-import type { LimitsCommand } from './quota.js';
+import type { Owner } from './sessions/owner.js';
+import type { LimitsCommand } from './quotas/quota.js';
 import type { CountPrefix } from './quotas/meter.js';
 import type { QuotaChange } from './quotas/table.js';
 import type { ShardCommand, ShardResult } from './shards/messages.js';

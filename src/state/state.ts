@@ -15,12 +15,19 @@ import {
 import { lastRevision } from './mvcc/lanes.js';
 import { emptyStore } from './mvcc/store.js';
 import type { Admission } from './mvcc/transaction.js';
-import { newLimits, hasAlarm, exceedsQuota, usedBytes, entryBytes, type ClusterLimits } from './quota.js';
+import {
+  newLimits,
+  hasAlarm,
+  exceedsQuota,
+  usedBytes,
+  entryBytes,
+  type ClusterLimits,
+} from './quotas/quota.js';
 import { QuotaMeter } from './quotas/meter.js';
-import { RecentRequests } from './recent-requests.js';
-import { Sessions } from './sessions.js';
-import type { StateStore } from './store.js';
-import { VersionedTexts } from './versioned-texts.js';
+import { RecentRequests } from './sessions/recent-requests.js';
+import { Sessions } from './sessions/sessions.js';
+import type { StateStore } from './texts/text-store.js';
+import { VersionedTexts } from './texts/versioned-texts.js';
 import { stateVersionOf, stateVersions, type StateVersion } from './versions.js';
 
 export class State {

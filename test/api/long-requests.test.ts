@@ -10,8 +10,8 @@ import { metadataOf } from '../../src/rpc/metadata.js';
 import { MemoryPlan } from '../../src/runtime/memory-plan.js';
 import { initialAdministration } from '../../src/state/administration.js';
 import { defaultRequestLimits } from '../../src/state/limits.js';
-import { ReadView } from '../../src/state/read-view.js';
-import { MemoryBudget } from '../../src/state/request-memory.js';
+import { ReadView } from '../../src/state/reads/read-view.js';
+import { MemoryBudget } from '../../src/state/reads/request-memory.js';
 
 /** Returns a function that starts puts of some lengths in one turn. */
 function replicaWithHeap(heapMebibytes: number) {

@@ -5,7 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { ImportServiceService } from '../../gen/synod/admin/v1/admin.js';
 import { initialAuth } from '../../src/state/auth/auth.js';
 import { importStepToWire } from '../../src/state/codec/administration-wire.js';
-import type { ImportAction } from '../../src/state/import-steps.js';
+import type { ImportAction } from '../../src/state/import/steps.js';
 import { EtcdClient, failure, put, remove } from '../api/etcd/etcd-client.js';
 import { runCommand } from '../processes/command.js';
 import { hangLimitMs } from '../support/run-settings.js';

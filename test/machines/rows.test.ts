@@ -124,7 +124,7 @@ describe('a fresh copy', () => {
     });
 
     row('two-terminals', async (machine) => {
-      await Promise.all([machine.run('make test TEST=state/sessions'), shortForm(machine)]);
+      await Promise.all([machine.run('make test TEST=state/sessions/sessions'), shortForm(machine)]);
     });
   });
 

@@ -5,7 +5,9 @@ export const batchMutants: readonly Mutant[] = [
     name: 'copy-of-batch-runs',
     rule: 'R9: the copy of a batch runs none of its writes without a session',
     engine: 'omnipaxos',
-    edits: [{ file: 'state/sessions.js', find: 'return repeatedBatch;', replace: 'return undefined;' }],
+    edits: [
+      { file: 'state/sessions/sessions.js', find: 'return repeatedBatch;', replace: 'return undefined;' },
+    ],
   },
   {
     name: 'batch-covers-only-its-first-write',
@@ -27,7 +29,7 @@ export const batchMutants: readonly Mutant[] = [
     detectedBy: 'replica/batch-sessions',
     edits: [
       {
-        file: 'state/sessions.js',
+        file: 'state/sessions/sessions.js',
         find: "decision.refusal !== 'replies-full'",
         replace: "decision.refusal === 'expired'",
       },
@@ -38,7 +40,9 @@ export const batchMutants: readonly Mutant[] = [
     rule: 'R9: the refusal of a batch holds for all later copies',
     engine: 'omnipaxos',
     detectedBy: 'replica/batch-sessions',
-    edits: [{ file: 'state/sessions.js', find: "decision.refusal !== 'replies-full'", replace: 'true' }],
+    edits: [
+      { file: 'state/sessions/sessions.js', find: "decision.refusal !== 'replies-full'", replace: 'true' },
+    ],
   },
   {
     name: 'overtaken-batch-dropped',
@@ -127,7 +131,7 @@ export const batchMutants: readonly Mutant[] = [
     name: 'history-of-compaction-limited',
     rule: 'R14: the results and digests of a released state version never change',
     engine: 'omnipaxos',
-    detectedBy: 'state/recorded-results',
+    detectedBy: 'state/sessions/recorded-results',
     edits: [{ file: 'state/writes/apply.js', find: '&& version.hasLargeStores', replace: '' }],
   },
   {

@@ -118,7 +118,7 @@ export const largeStoreMutants: readonly Mutant[] = [
     name: 'small-requests-pass-a-large-one',
     rule: 'Limits: requests get memory in turn',
     engine,
-    detectedBy: 'state/request-memory',
+    detectedBy: 'state/reads/request-memory',
     edits: [{ file: 'runtime/waiting-pool.js', find: 'this.#blocked = waiter;', replace: '' }],
   },
   {

@@ -36,7 +36,7 @@ export interface Mutant {
   readonly hasTrails?: boolean;
   /** Runs in place of random faults. */
   readonly scenario?: keyof typeof memberScenarios | keyof typeof groupScenarios;
-  /** A test file that runs in place of the simulation, for instance `state/sessions`. */
+  /** A test file that runs in place of the simulation, for instance `state/sessions/sessions`. */
   readonly detectedBy?: string;
   /** Further changes that are correct but make the bug visible more often. */
   readonly setting?: readonly Edit[];

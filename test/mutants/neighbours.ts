@@ -20,7 +20,7 @@ const ofExpiry = breaking('A lease that is not renewed expires, also under a flo
 const ofWatches = breaking('The watches of a stream take turns', 'api/etcd/watch-turns');
 const ofOwners = breaking(
   'R8: no user ends the sessions or request ids of a user that holds fewer',
-  'state/owners',
+  'state/sessions/owners',
 );
 
 /** Mutants of the rules by which one client cannot hurt the leases, watches and sessions of another. */
@@ -54,6 +54,6 @@ export const neighbourMutants: readonly Mutant[] = [
   ofExpiry('slow-probe-taken-for-outage', 'replica/lease-expiry.js', 'this.#leaseClock.onApplied();', ''),
   ofWatches('short-event-waits-for-history', 'api/etcd/watch.js', 'lightShare = 1 / 16', 'lightShare = 0'),
   ofWatches('watch-keeps-its-turn', 'api/etcd/watch-turns.js', 'this.#served.add(watch);', ''),
-  ofOwners('session-open-to-all-users', 'state/owner.js', 'client === owner', 'true'),
-  ofOwners('oldest-of-any-user-evicted', 'state/shares.js', 'this.#shares.size === 1', 'true'),
+  ofOwners('session-open-to-all-users', 'state/sessions/owner.js', 'client === owner', 'true'),
+  ofOwners('oldest-of-any-user-evicted', 'state/sessions/shares.js', 'this.#shares.size === 1', 'true'),
 ];

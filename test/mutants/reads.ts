@@ -132,7 +132,9 @@ export const readMutants: readonly Mutant[] = [
     name: 'request-id-not-recorded',
     rule: 'R8: the result of a write with a request id is recorded, so that no copy of it runs',
     engine,
-    edits: [{ file: 'state/recent-requests.js', find: 'queue.requests.set(id, request);', replace: '' }],
+    edits: [
+      { file: 'state/sessions/recent-requests.js', find: 'queue.requests.set(id, request);', replace: '' },
+    ],
   },
   {
     name: 'request-ids-missing-in-snapshots',
@@ -179,7 +181,7 @@ export const readMutants: readonly Mutant[] = [
     engine,
     edits: [
       {
-        file: 'state/client-session.js',
+        file: 'state/sessions/client-session.js',
         find: 'return this.#acknowledgedThrough;',
         replace: 'return this.#last - this.#open.size;',
       },
@@ -192,7 +194,7 @@ export const readMutants: readonly Mutant[] = [
     setting: frequentCopies,
     edits: [
       {
-        file: 'state/session-entry.js',
+        file: 'state/sessions/session-entry.js',
         find: 'sequence = before + 1; sequence <= through; sequence += 1',
         replace: 'sequence = before + 1; sequence <= through + 1; sequence += 1',
       },
@@ -204,7 +206,7 @@ export const readMutants: readonly Mutant[] = [
     engine,
     edits: [
       {
-        file: 'state/sessions.js',
+        file: 'state/sessions/sessions.js',
         find: 'if (sequence <= entry.acknowledgedThrough) {',
         replace: 'if (sequence < 0) {',
       },
@@ -214,7 +216,7 @@ export const readMutants: readonly Mutant[] = [
     name: 'session-ids-repeat-after-restore',
     rule: 'R8: no two clusters issue the same session id, not even from the same backup',
     engine,
-    edits: [{ file: 'state/sessions.js', find: 'this.#nextClientId += idOffset;', replace: '' }],
+    edits: [{ file: 'state/sessions/sessions.js', find: 'this.#nextClientId += idOffset;', replace: '' }],
   },
   {
     name: 'sent-again-to-the-restored-cluster',
@@ -248,7 +250,7 @@ export const readMutants: readonly Mutant[] = [
     engine,
     edits: [
       {
-        file: 'state/sessions.js',
+        file: 'state/sessions/sessions.js',
         find: `const id = clientId(this.#nextClientId);
         this.#nextClientId += 1;`,
         replace: `let id = clientId(this.#nextClientId);

@@ -517,7 +517,7 @@ export const shardMutants: readonly Mutant[] = [
     '',
   ]),
   directed('reply-from-purged-history', 'S20: no response is built from purged keys', [
-    'state/read-view',
+    'state/reads/read-view',
     'revision < this.#pin().backend.purgeRevision',
     'false',
   ]),

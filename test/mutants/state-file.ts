@@ -204,7 +204,9 @@ export const stateFileMutants: readonly Mutant[] = [
     rule: 'Limits: a request that does not fit into memory is rejected',
     engine,
     detectedBy: 'replica/state-file/keeper',
-    edits: [{ file: 'state/request-memory.js', find: 'this.#bytes > this.limitBytes', replace: 'false' }],
+    edits: [
+      { file: 'state/reads/request-memory.js', find: 'this.#bytes > this.limitBytes', replace: 'false' },
+    ],
   },
   {
     name: 'kept-history-limited-again',

@@ -31,7 +31,7 @@ export const upgradeMutants: readonly Mutant[] = [
     name: 'limits-not-installed',
     rule: 'R14: a replica takes the limits and alarms from a snapshot',
     engine: 'omnipaxos',
-    detectedBy: 'state/quota',
+    detectedBy: 'state/quotas/quota',
     edits: [{ file: 'state/machine.js', find: 'this.#state.limits = built.limits;', replace: '' }],
   },
   {

@@ -10,7 +10,7 @@ import { initialAdministration } from '../../src/state/administration.js';
 import { decodeCommand } from '../../src/state/codec/command.js';
 import { defaultRequestLimits, defaultSessionParameters } from '../../src/state/limits.js';
 import { clientId, postponed, type Command, type Request, type Result } from '../../src/state/operation.js';
-import { ReadView } from '../../src/state/read-view.js';
+import { ReadView } from '../../src/state/reads/read-view.js';
 import { session } from '../support/commands.js';
 import { execute } from '../support/execute.js';
 import { rejection } from '../support/rejection.js';

@@ -1,11 +1,11 @@
 import { expect } from 'chai';
 import { initialAuth } from '../../src/state/auth/auth.js';
-import { isHeld } from '../../src/state/changeover.js';
+import { isHeld } from '../../src/state/import/changeover.js';
 import { encodeCommand } from '../../src/state/codec/command.js';
 import { defaultSessionParameters } from '../../src/state/limits.js';
 import type { Command, LeaseCommand } from '../../src/state/operation.js';
 import { KeyValueStateMachine } from '../../src/state/machine.js';
-import { VersionedTexts } from '../../src/state/versioned-texts.js';
+import { VersionedTexts } from '../../src/state/texts/versioned-texts.js';
 import type { VersionedStore } from '../../src/state/mvcc/store.js';
 import { LeaseExpiry } from '../../src/replica/lease-expiry.js';
 import { reportLimitAges, type LeaseReport } from '../../src/replica/lease-ages.js';

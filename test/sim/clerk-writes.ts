@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import type { Lock, Namespace } from '../../src/client/index.js';
-import { chainHash } from '../../src/state/fnv.js';
+import { chainHash } from '../../src/state/texts/fnv.js';
 
 export interface ClerkWrite {
   /** Returns the call that loses a response. It checks its own result. The key has the value "0". */

@@ -10,7 +10,7 @@ import type { Random } from '../../src/runtime/random.js';
 import { ApiTransport } from '../../src/sim/clusters/api-transport.js';
 import type { VotingCluster } from '../../src/sim/clusters/voting-cluster.js';
 import { defaultSessionParameters } from '../../src/state/limits.js';
-import { RecentRequests } from '../../src/state/recent-requests.js';
+import { RecentRequests } from '../../src/state/sessions/recent-requests.js';
 import { mapOf } from '../../src/state/shards/map-versions.js';
 import { put } from '../api/etcd/etcd-client.js';
 import { seedsOfRun } from '../support/exhaustive.js';

@@ -19,7 +19,7 @@ import { encodeCommand } from '../../src/state/codec/command.js';
 import { defaultSessionParameters } from '../../src/state/limits.js';
 import { KeyValueStateMachine } from '../../src/state/machine.js';
 import { hashBytes } from '../../src/state/mvcc/version.js';
-import { ReadView } from '../../src/state/read-view.js';
+import { ReadView } from '../../src/state/reads/read-view.js';
 import { mapOf } from '../../src/state/shards/map-versions.js';
 import { Planner } from '../../src/state/shards/planner.js';
 import { partAt } from '../../src/state/shards/search.js';

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import type { ImportAction } from '../../src/state/import-steps.js';
+import type { ImportAction } from '../../src/state/import/steps.js';
 import { DrivenState, putting, transaction } from './driven-state.js';
 
 describe('users in the replicated state', () => {

@@ -3,7 +3,7 @@ import { seededRandom } from '../../src/runtime/random.js';
 import { miscount } from '../../src/sim/monitors/prefix-quotas.js';
 import { initialAdministration } from '../../src/state/administration.js';
 import { encodeAdministration } from '../../src/state/codec/administration-wire.js';
-import type { ImportAction } from '../../src/state/import-steps.js';
+import type { ImportAction } from '../../src/state/import/steps.js';
 import { defaultSessionParameters, quotaCountLimit } from '../../src/state/limits.js';
 import { KeyValueStateMachine } from '../../src/state/machine.js';
 import { contains, oneKey, withPrefix, type KeyRange } from '../../src/state/mvcc/key-range.js';

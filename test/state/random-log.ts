@@ -10,7 +10,7 @@ import { replicaId, incarnation } from '../../src/replicated-log/ids.js';
 import { encodeCommand } from '../../src/state/codec/command.js';
 import { withBatchSession } from '../../src/state/codec/encoded-write.js';
 import { encodeIssuer } from '../../src/state/codec/issuer.js';
-import type { ImportAction } from '../../src/state/import-steps.js';
+import type { ImportAction } from '../../src/state/import/steps.js';
 import type { KeyValueStateMachine } from '../../src/state/machine.js';
 import type { Transaction, TransactionOperation } from '../../src/state/mvcc/transaction.js';
 import { clientId, type Session, type Command, type SessionOperation } from '../../src/state/operation.js';

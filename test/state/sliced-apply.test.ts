@@ -10,7 +10,7 @@ import type { StoreOperation } from '../../src/state/mvcc/operation.js';
 import type { VersionedStore } from '../../src/state/mvcc/store.js';
 import type { Transaction } from '../../src/state/mvcc/transaction.js';
 import type { Command, Result } from '../../src/state/operation.js';
-import { ReadView } from '../../src/state/read-view.js';
+import { ReadView } from '../../src/state/reads/read-view.js';
 import { named, putCommand, session, writeCommand } from '../support/commands.js';
 import { FakeClock } from '../support/fake-clock.js';
 import { applyNext, chunksOf, digestHex, install } from '../support/key-value-states.js';

@@ -14,7 +14,7 @@ import { mount } from '../../src/server/services/mount.js';
 import { initialAdministration } from '../../src/state/administration.js';
 import { defaultRequestLimits } from '../../src/state/limits.js';
 import type { Request, Result, WriteOperation } from '../../src/state/operation.js';
-import { ReadView } from '../../src/state/read-view.js';
+import { ReadView } from '../../src/state/reads/read-view.js';
 
 /** Executes a request of KVService at a replica, as a client with all rights. */
 export function execute(

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { noOwner, replicasOwner, type Owner } from '../../state/owner.js';
+import { noOwner, replicasOwner, type Owner } from '../../state/sessions/owner.js';
 import type { Call } from '../call/call.js';
 
 const hashBytes = 6;

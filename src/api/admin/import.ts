@@ -3,7 +3,7 @@ import { invalidArgument } from '../../replica/call-errors.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import { CallError } from '../../rpc/call-error.js';
 import { parseField } from '../../rpc/decoding.js';
-import { openRelays } from '../../state/changeover.js';
+import { openRelays } from '../../state/import/changeover.js';
 import { importStepFromWire } from '../../state/codec/administration-wire.js';
 import {
   canBeginImport,
@@ -11,7 +11,7 @@ import {
   importStepProblem,
   isStepOf,
   type ImportStep,
-} from '../../state/import-steps.js';
+} from '../../state/import/steps.js';
 import { checkAdministration } from '../call/availability.js';
 import { barrier, frontendFor, type Call } from '../call/call.js';
 import { callerOf } from '../call/caller.js';

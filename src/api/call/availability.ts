@@ -1,6 +1,6 @@
 import { logCallError } from '../../replica/call-errors.js';
 import { LogError } from '../../replicated-log/errors.js';
-import { StoreRefused } from '../../state/read-view.js';
+import { StoreRefused } from '../../state/reads/read-view.js';
 import { notUpgraded } from '../etcd/errors.js';
 import { checkOneUnit } from '../shards/placement.js';
 import { barrier, type Call, type CalledReplica } from './call.js';

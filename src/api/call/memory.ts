@@ -1,9 +1,9 @@
 import type { ListTurn } from '../../replica/queue/list-turn.js';
 import { CallError } from '../../rpc/call-error.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
-import { readsRanges } from '../../state/long-reads.js';
+import { readsRanges } from '../../state/reads/long-reads.js';
 import { isLoneDeletion } from '../../state/mvcc/transaction.js';
-import { MemoryTaken, rangeOperationsOf, type RequestMemory } from '../../state/request-memory.js';
+import { MemoryTaken, rangeOperationsOf, type RequestMemory } from '../../state/reads/request-memory.js';
 import { servesTransaction } from '../../state/shards/ownership.js';
 import { barrier } from './call.js';
 import { whenPermitted } from './permissions.js';

@@ -12,7 +12,7 @@ import type { Clock } from '../../runtime/clock.js';
 import { ampleMemory } from '../../runtime/memory-plan.js';
 import { TimeSlices } from '../../runtime/time-slices.js';
 import { copiedValueLimitBytes } from '../../state/limits.js';
-import { readsRanges } from '../../state/long-reads.js';
+import { readsRanges } from '../../state/reads/long-reads.js';
 import { oneKey, type KeyRange } from '../../state/mvcc/key-range.js';
 import {
   isLoneDeletion,
@@ -22,8 +22,8 @@ import {
   type TransactionReply,
 } from '../../state/mvcc/transaction.js';
 import { liveBytesOf, valueBytesOf, type Version } from '../../state/mvcc/version.js';
-import type { ReadView } from '../../state/read-view.js';
-import type { Contents } from '../../state/waiting-responses.js';
+import type { ReadView } from '../../state/reads/read-view.js';
+import type { Contents } from '../../state/reads/waiting-responses.js';
 import type { Encode, Reply } from '../call/context.js';
 import { changeTask, noRanges, unchanged, type ReadTask, type Task } from '../call/task.js';
 import { checkDuplicates } from './duplicate-keys.js';

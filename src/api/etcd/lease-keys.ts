@@ -7,7 +7,7 @@ import { bufferOf } from '../../runtime/bytes.js';
 import { tagsOf, Writer } from '../../runtime/protobuf.js';
 import type { Steps, TimeSlices } from '../../runtime/time-slices.js';
 import { compareKeys } from '../../state/mvcc/key-range.js';
-import type { RequestMemory } from '../../state/request-memory.js';
+import type { RequestMemory } from '../../state/reads/request-memory.js';
 import { sentWithin, type EncodedReply } from './range-encoding.js';
 
 export const timeToLiveTags = tagsOf('etcdserverpb.LeaseTimeToLiveResponse', { keys: 5 });

@@ -16,7 +16,7 @@ import { TimeSlices, type Steps } from '../../runtime/time-slices.js';
 import { everyKey, oneKey } from '../../state/mvcc/key-range.js';
 import { isTimed } from '../../state/mvcc/leases.js';
 import { anyLease, type LeaseId } from '../../state/mvcc/version.js';
-import { StoreRefused, type ReadView } from '../../state/read-view.js';
+import { StoreRefused, type ReadView } from '../../state/reads/read-view.js';
 import { permissionDenied, type Rights } from '../access/rights.js';
 import { rightsOf, type Call } from '../call/call.js';
 import { changeTask, stateTask, unchanged, type TaskRunner } from '../call/task.js';

@@ -10,7 +10,7 @@
 import { CallError, type CallReason } from '../../rpc/call-error.js';
 import { abortable } from '../../runtime/abort.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
-import { ClientSession, sessionFor } from '../../state/client-session.js';
+import { ClientSession, sessionFor } from '../../state/sessions/client-session.js';
 import { defaultSessionParameters, quotaCountLimit } from '../../state/limits.js';
 import type { ClientId, Session } from '../../state/operation.js';
 import { GroupUnavailable } from '../call/errors.js';

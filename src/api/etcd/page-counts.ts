@@ -1,7 +1,7 @@
 import sortedBTree from 'sorted-btree';
 import { ampleMemory } from '../../runtime/memory-plan.js';
 import { compareKeys, type KeyRange } from '../../state/mvcc/key-range.js';
-import type { CountKeys } from '../../state/read-view.js';
+import type { CountKeys } from '../../state/reads/read-view.js';
 import { TextMap } from '../../runtime/text-map.js';
 
 /** Approximate memory of a mark and of a list, without their keys. */

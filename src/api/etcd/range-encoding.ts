@@ -1,7 +1,7 @@
 import { keyValueTags as tags } from '../../etcd-data/messages.js';
 import type { RunningRead } from '../../state/mvcc/disk/backend.js';
 import { revisionOf, valueBytesOf, type Version } from '../../state/mvcc/version.js';
-import { TooManyKeys, type RequestMemory } from '../../state/request-memory.js';
+import { TooManyKeys, type RequestMemory } from '../../state/reads/request-memory.js';
 import { tagsOf, Writer } from '../../runtime/protobuf.js';
 import type { Selected } from './range.js';
 import type { TimeSlices } from '../../runtime/time-slices.js';

@@ -7,7 +7,7 @@ import type { KeyValue } from '../../../gen/mvccpb/kv.js';
 import { withShortValue } from '../../state/mvcc/chunk.js';
 import { unlimited, type KeyRange } from '../../state/mvcc/key-range.js';
 import { revisionOf, type Version } from '../../state/mvcc/version.js';
-import type { RequestMemory } from '../../state/request-memory.js';
+import type { RequestMemory } from '../../state/reads/request-memory.js';
 import { fromBinaryString, toBinaryString } from '../../runtime/bytes.js';
 import { requestErrors } from './errors.js';
 

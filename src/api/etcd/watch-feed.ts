@@ -8,7 +8,7 @@ import { memoryBytesOf } from '../../state/mvcc/chunk.js';
 import type { StoreEvent } from '../../state/mvcc/history.js';
 import { contains, type KeyRange } from '../../state/mvcc/key-range.js';
 import { isTombstone } from '../../state/mvcc/version.js';
-import type { ReadView } from '../../state/read-view.js';
+import type { ReadView } from '../../state/reads/read-view.js';
 import {
   ChangesCompacted,
   cursorAt,

@@ -12,7 +12,7 @@ import { ReadExpired } from '../../runtime/table.js';
 import type { StoreEvent } from '../../state/mvcc/history.js';
 import { unlimited, type KeyRange } from '../../state/mvcc/key-range.js';
 import { isTombstone, type Version } from '../../state/mvcc/version.js';
-import type { Hold } from '../../state/waiting-responses.js';
+import type { Hold } from '../../state/reads/waiting-responses.js';
 import type { EncodeStreamed, StreamContext } from '../call/context.js';
 import { RequestThrottle } from '../request-throttle.js';
 import { refusalError, toCancelReason } from './errors.js';

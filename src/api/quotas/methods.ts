@@ -5,7 +5,7 @@ import { CallError } from '../../rpc/call-error.js';
 import { toBinaryString } from '../../runtime/bytes.js';
 import { hasHeadroom } from '../../state/quotas/headroom.js';
 import { describePrefix, nestedQuota, type QuotaChange } from '../../state/quotas/table.js';
-import { StoreRefused } from '../../state/read-view.js';
+import { StoreRefused } from '../../state/reads/read-view.js';
 import { mapOf } from '../../state/shards/map-versions.js';
 import { barrier, type Call } from '../call/call.js';
 import { checkCopyAccess } from '../call/permissions.js';

@@ -7,7 +7,7 @@ import type { CancelSignal } from '../../runtime/cancellation.js';
 import type { Clock } from '../../runtime/clock.js';
 import type { RunningRead } from '../../state/mvcc/disk/backend.js';
 import type { KeyRange } from '../../state/mvcc/key-range.js';
-import type { ReadView } from '../../state/read-view.js';
+import type { ReadView } from '../../state/reads/read-view.js';
 
 export const renewalIntervalMs = 5000;
 const keptForMs = 30_000 + renewalIntervalMs;

@@ -14,7 +14,7 @@ import { mapOf } from '../../state/shards/map-versions.js';
 import { layoutOf } from '../../state/shards/restore.js';
 import { allKeys, endless } from '../../state/shards/spans.js';
 import type { SavedKeys } from '../../state/snapshot/saved-keys.js';
-import { VersionedTexts } from '../../state/versioned-texts.js';
+import { VersionedTexts } from '../../state/texts/versioned-texts.js';
 import { toEtcdError } from '../etcd/errors.js';
 import { renewalIntervalMs } from './backup-views.js';
 import { notSent } from './group-stream.js';

@@ -12,7 +12,7 @@ import { parseField } from '../../rpc/decoding.js';
 import { groupKey, metadataOf, requestIdKey, sessionKey } from '../../rpc/metadata.js';
 import type { Clock } from '../../runtime/clock.js';
 import { loginFromWire } from '../../state/codec/administration-wire.js';
-import type { ReadView } from '../../state/read-view.js';
+import type { ReadView } from '../../state/reads/read-view.js';
 import { enrolmentProblem, noResult, notUpgraded } from '../../state/shards/commands.js';
 import { awaitsRoot } from '../../state/shards/holdings.js';
 import { reclaimProblem, unknownOrigin } from '../../state/shards/reclaim.js';

@@ -4,7 +4,7 @@ import { Cancellation } from '../../runtime/cancellation.js';
 import type { TimeSlices } from '../../runtime/time-slices.js';
 import { memoryBytesOf } from '../../state/mvcc/chunk.js';
 import type { Version } from '../../state/mvcc/version.js';
-import { TooManyKeys } from '../../state/request-memory.js';
+import { TooManyKeys } from '../../state/reads/request-memory.js';
 import { GroupUnavailable } from '../call/errors.js';
 import { rangeTags } from '../etcd/range-encoding.js';
 import { NoRoom, type CopyShare } from './copy-memory.js';

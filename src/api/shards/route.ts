@@ -4,7 +4,7 @@ import { toBinaryString } from '../../runtime/bytes.js';
 import { leasesOf } from '../../state/administration.js';
 import { keyOf } from '../../state/codec/encoded-write.js';
 import { oneKey, type KeyRange } from '../../state/mvcc/key-range.js';
-import type { ReadView } from '../../state/read-view.js';
+import type { ReadView } from '../../state/reads/read-view.js';
 import { highest, holdingsIn, isReadable, isWritable } from '../../state/shards/holdings.js';
 import { rootGroup } from '../../state/shards/map.js';
 import { footprintOf } from '../../state/shards/ownership.js';

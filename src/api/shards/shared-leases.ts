@@ -9,7 +9,7 @@ import { oneKey } from '../../state/mvcc/key-range.js';
 import type { Lease, Leases } from '../../state/mvcc/leases.js';
 import type { Transaction } from '../../state/mvcc/transaction.js';
 import type { LeaseId } from '../../state/mvcc/version.js';
-import { StoreRefused } from '../../state/read-view.js';
+import { StoreRefused } from '../../state/reads/read-view.js';
 import { fenceOf, nameOf, shareOf } from '../../state/shards/leases.js';
 import { mapOf } from '../../state/shards/map-versions.js';
 import { rootGroup } from '../../state/shards/map.js';

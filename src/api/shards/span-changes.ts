@@ -10,7 +10,7 @@ import { ReadExpired } from '../../runtime/table.js';
 import { TimeSlices } from '../../runtime/time-slices.js';
 import type { StoreEvent } from '../../state/mvcc/chunk.js';
 import { revisionOf, valueBytesOf } from '../../state/mvcc/version.js';
-import type { ReadView } from '../../state/read-view.js';
+import type { ReadView } from '../../state/reads/read-view.js';
 import { highest, servesSince } from '../../state/shards/holdings.js';
 import { isChangeOf, movedChanges, movedEventOf } from '../../state/shards/moved-changes.js';
 import { movedVersion } from '../../state/shards/pieces.js';

@@ -3,7 +3,7 @@ import { tagsOf, Writer } from '../../runtime/protobuf.js';
 import type { Sliced, Steps } from '../../runtime/time-slices.js';
 import { KeySet } from '../../state/auth/key-set.js';
 import type { LeaseId } from '../../state/mvcc/version.js';
-import type { ReadView } from '../../state/read-view.js';
+import type { ReadView } from '../../state/reads/read-view.js';
 import { endless, includes, keyRangeOf, type Span } from '../../state/shards/spans.js';
 import { keyParts } from '../etcd/lease-keys.js';
 

@@ -10,7 +10,7 @@ import type { CancelSignal } from '../../runtime/cancellation.js';
 import { TimeSlices, type Steps } from '../../runtime/time-slices.js';
 import { everyKey } from '../../state/mvcc/key-range.js';
 import type { LeaseId } from '../../state/mvcc/version.js';
-import type { ReadView } from '../../state/read-view.js';
+import type { ReadView } from '../../state/reads/read-view.js';
 import { rootGroup } from '../../state/shards/map.js';
 import { rightsOf, type Call } from '../call/call.js';
 import { callerOf } from '../call/caller.js';

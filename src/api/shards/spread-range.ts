@@ -3,7 +3,7 @@ import type { Place } from '../../../gen/synod/shard/v1/state.js';
 import { CallError } from '../../rpc/call-error.js';
 import { bufferOf } from '../../runtime/bytes.js';
 import { TimeSlices } from '../../runtime/time-slices.js';
-import { StoreRefused } from '../../state/read-view.js';
+import { StoreRefused } from '../../state/reads/read-view.js';
 import { spanOf, type Span } from '../../state/shards/spans.js';
 import { GroupUnavailable } from '../call/errors.js';
 import { isPlainPage, rangeOf, Selection, type Selected } from '../etcd/range.js';

@@ -2,7 +2,7 @@
 
 import { CallError } from '../../rpc/call-error.js';
 import { shortened } from '../../runtime/printable.js';
-import { StoreRefused } from '../../state/read-view.js';
+import { StoreRefused } from '../../state/reads/read-view.js';
 import type { TrailEvent } from '../../trail/trail.js';
 import type { Call } from '../call/call.js';
 import { callerOf } from '../call/caller.js';

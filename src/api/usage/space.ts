@@ -4,7 +4,7 @@ import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { LocalGroup } from '../../replica/shards/local-group.js';
 import { fromBinaryString, toBinaryString } from '../../runtime/bytes.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
-import { StoreRefused } from '../../state/read-view.js';
+import { StoreRefused } from '../../state/reads/read-view.js';
 import { isReadable } from '../../state/shards/holdings.js';
 import { mapOf } from '../../state/shards/map-versions.js';
 import { partsIn, type Span } from '../../state/shards/spans.js';

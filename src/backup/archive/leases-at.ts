@@ -5,7 +5,7 @@
 
 import type { Frame } from '../../../gen/synod/archive/v1/archive.js';
 import { TextMap } from '../../runtime/text-map.js';
-import type { ImportedLease } from '../../state/import-steps.js';
+import type { ImportedLease } from '../../state/import/steps.js';
 import { unknownLeaseTtlSeconds } from '../../state/limits.js';
 import type { ImportedChange } from '../../state/mvcc/import.js';
 import type { LeaseId } from '../../state/mvcc/version.js';

@@ -4,7 +4,7 @@ import { StateKeeper } from '../../replica/state-file/keeper.js';
 import type { Member } from '../../replicated-log/peer-registry.js';
 import { defaultSessionParameters } from '../../state/limits.js';
 import { KeyValueStateMachine } from '../../state/machine.js';
-import { usedBytes } from '../../state/quota.js';
+import { usedBytes } from '../../state/quotas/quota.js';
 import { BackgroundCommits } from './commits.js';
 import { explained, SnapshotError } from './errors.js';
 import type { Loaded, LoadOptions } from './reader.js';

@@ -4,7 +4,7 @@ import type { StateFileOptions } from '../../replica/state-file/incoming.js';
 import type { Administration } from '../../state/administration.js';
 import { decodeAdministration } from '../../state/codec/administration-wire.js';
 import type { HistoryName } from '../../state/history-id.js';
-import type { ImportedLease } from '../../state/import-steps.js';
+import type { ImportedLease } from '../../state/import/steps.js';
 import type { KeyValueStateMachine } from '../../state/machine.js';
 import type { ImportedChange } from '../../state/mvcc/import.js';
 import type { SavedPart } from '../../state/shards/restore.js';

@@ -12,7 +12,7 @@ import { openDataDirectory } from '../../replica/directory/data-directory.js';
 import type { StateFileOptions } from '../../replica/state-file/incoming.js';
 import { incarnation, replicaId, type Slot } from '../../replicated-log/ids.js';
 import type { Member } from '../../replicated-log/peer-registry.js';
-import { isProvenCopy } from '../../state/import-steps.js';
+import { isProvenCopy } from '../../state/import/steps.js';
 import { defaultRevisionBump, defaultSessionParameters, restoredRevisionLimit } from '../../state/limits.js';
 import type { KeyValueStateMachine } from '../../state/machine.js';
 import { restoredClusterId } from '../../bootstrap/cluster-id.js';

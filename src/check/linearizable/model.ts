@@ -1,4 +1,4 @@
-import { chainHash } from '../../state/fnv.js';
+import { chainHash } from '../../state/texts/fnv.js';
 import type { Operation } from '../../state/operation.js';
 import type { Answer } from '../history/history.js';
 import { emptyState, impossibleState, missingState, type State, type StateTable } from './state-table.js';

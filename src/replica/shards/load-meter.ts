@@ -1,7 +1,7 @@
 import type { Load, Sample } from '../../../gen/synod/group/v1/group.js';
 import type { Assignment } from '../../../gen/synod/shard/v1/state.js';
 import { compareKeys } from '../../state/mvcc/key-range.js';
-import type { ReadView } from '../../state/read-view.js';
+import type { ReadView } from '../../state/reads/read-view.js';
 import { highest, servesSince } from '../../state/shards/holdings.js';
 import { mapOf } from '../../state/shards/map-versions.js';
 import { middleOf, type Weighted } from '../../state/shards/middle.js';

@@ -25,7 +25,7 @@ import { encodeCommand } from '../../state/codec/command.js';
 import type { KeyValueStateMachine } from '../../state/machine.js';
 import { lastRevision } from '../../state/mvcc/lanes.js';
 import type { Result } from '../../state/operation.js';
-import { usedBytes } from '../../state/quota.js';
+import { usedBytes } from '../../state/quotas/quota.js';
 import { shardCommandProblem } from '../../state/shards/command-check.js';
 import { notUpgraded } from '../../state/shards/commands.js';
 import { backupProblem, lastMoveNumber } from '../../state/shards/holdings.js';

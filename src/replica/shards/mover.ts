@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { Phase, Step, type Holding, type Move, type MoveStep } from '../../../gen/synod/shard/v1/state.js';
 import { usedHistoryLimitBytes } from '../../state/limits.js';
-import { ReadView } from '../../state/read-view.js';
+import { ReadView } from '../../state/reads/read-view.js';
 import { holdingOf, isLeaving, isReadable } from '../../state/shards/holdings.js';
 import { groupOf, isVacant, rootGroup } from '../../state/shards/map.js';
 import { mapOf } from '../../state/shards/map-versions.js';

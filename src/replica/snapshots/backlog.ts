@@ -13,7 +13,7 @@ import type { ReplicatedLog } from '../../replicated-log/replicated-log.js';
 import { errorMessage } from '../../runtime/errors.js';
 import type { Logger } from '../../runtime/logger.js';
 import type { KeyValueStateMachine } from '../../state/machine.js';
-import { entryBytes } from '../../state/quota.js';
+import { entryBytes } from '../../state/quotas/quota.js';
 import type { BacklogFiles, LogPart } from '../../storage/backlog-files.js';
 import { packPart } from './log-part.js';
 

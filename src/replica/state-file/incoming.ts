@@ -6,7 +6,7 @@ import { TimeSlices } from '../../runtime/time-slices.js';
 import type { KeyValueStateMachine } from '../../state/machine.js';
 import type { StoredVersions } from '../../state/mvcc/disk/backend.js';
 import { TableBuilder } from '../../state/mvcc/disk/builder.js';
-import { entryBytes } from '../../state/quota.js';
+import { entryBytes } from '../../state/quotas/quota.js';
 import type { StateBuilder } from '../../state/snapshot/builder.js';
 import { putRest } from '../../state/snapshot/rest.js';
 import type { ViewSnapshot } from '../../state/snapshot/writer.js';

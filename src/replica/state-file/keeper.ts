@@ -9,7 +9,7 @@ import { ReadExpired, type Table } from '../../runtime/table.js';
 import { WritePace, type LogSyncs } from '../../runtime/write-pace.js';
 import { commitBytesPerChange, type Backend } from '../../state/mvcc/disk/backend.js';
 import type { VersionedStore } from '../../state/mvcc/store.js';
-import { entryBytes } from '../../state/quota.js';
+import { entryBytes } from '../../state/quotas/quota.js';
 import type { StateFile } from '../../storage/state-files.js';
 import { RowCopy } from './copy.js';
 import { OutgoingRows } from './outgoing-rows.js';

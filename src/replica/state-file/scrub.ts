@@ -7,7 +7,7 @@ import { TimeSlices } from '../../runtime/time-slices.js';
 import type { KeyValueStateMachine } from '../../state/machine.js';
 import { unlimited } from '../../state/mvcc/key-range.js';
 import type { Version } from '../../state/mvcc/version.js';
-import { ReadView } from '../../state/read-view.js';
+import { ReadView } from '../../state/reads/read-view.js';
 
 const firstScrubMs = 10 * 60_000;
 const scrubIntervalMs = 24 * 3_600_000;

@@ -16,9 +16,9 @@ import { prefixQuotaMetrics } from './quota-metrics.js';
 import { shardMetrics } from './shard-metrics.js';
 import { trailMetrics } from './trail-metrics.js';
 import { trialMetrics } from './trial.js';
-import { holdsLeases } from '../../state/changeover.js';
-import { hasAlarm, usedBytes } from '../../state/quota.js';
-import type { ReadView } from '../../state/read-view.js';
+import { holdsLeases } from '../../state/import/changeover.js';
+import { hasAlarm, usedBytes } from '../../state/quotas/quota.js';
+import type { ReadView } from '../../state/reads/read-view.js';
 
 export interface MetricSources extends EtcdMetricSources {
   readonly feed?: { readonly heldMs: number } | undefined;

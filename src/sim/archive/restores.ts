@@ -8,7 +8,7 @@ import { LatestStates } from '../../backup/archive/latest.js';
 import { loadSnapshot } from '../../backup/restore/load.js';
 import type { SavedFile } from '../../backup/restore/reader.js';
 import { everyKey } from '../../state/mvcc/key-range.js';
-import { ReadView } from '../../state/read-view.js';
+import { ReadView } from '../../state/reads/read-view.js';
 import type { Simulation } from '../core/simulation.js';
 import {
   keyLeasesDifference,

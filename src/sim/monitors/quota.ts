@@ -1,5 +1,5 @@
 import type { Replica } from '../../replica/replica.js';
-import { usedBytes } from '../../state/quota.js';
+import { usedBytes } from '../../state/quotas/quota.js';
 import type { Simulation } from '../core/simulation.js';
 import { monitorPrefixQuotas } from './prefix-quotas.js';
 

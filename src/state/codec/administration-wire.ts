@@ -3,7 +3,7 @@ import { fromBinaryString as bytesOf, toBinaryString as textOf } from '../../run
 import { initialAdministration, type Administration, type Login } from '../administration.js';
 import { byName, type Auth, type Permission } from '../auth/auth.js';
 import { isAuthAction, type AuthChange } from '../auth/changes.js';
-import type { ImportAction, ImportStep } from '../import-steps.js';
+import type { ImportAction, ImportStep } from '../import/steps.js';
 import type { ImportedChange } from '../mvcc/import.js';
 import type { PrefixUse } from '../quotas/meter.js';
 import { quotasFromWire, quotasToWire, usesFromWire, usesToWire } from './quota-wire.js';

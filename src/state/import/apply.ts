@@ -1,6 +1,6 @@
 import type { Membership } from '../../replicated-log/membership.js';
-import { isStepOf, type ImportAction, type ImportStep } from '../import-steps.js';
-import { exceedsQuota, usedBytes, type ClusterLimits } from '../quota.js';
+import { isStepOf, type ImportAction, type ImportStep } from './steps.js';
+import { exceedsQuota, usedBytes, type ClusterLimits } from '../quotas/quota.js';
 import type { StateVersion } from '../versions.js';
 import { beginProblem, claim, takenOver, withReport } from './claim.js';
 import { compactCopy, emptied, importChanges, importLease, type ImportTarget } from './copy.js';

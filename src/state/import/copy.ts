@@ -1,7 +1,7 @@
 // The steps that fill the store.
 
 import type { Administration } from '../administration.js';
-import type { ImportAction, ImportedLease } from '../import-steps.js';
+import type { ImportAction, ImportedLease } from './steps.js';
 import { untilCompacted } from '../mvcc/history.js';
 import { importRevision, storeForImport } from '../mvcc/import.js';
 import type { VersionedStore } from '../mvcc/store.js';

@@ -7,8 +7,8 @@
  *                        frozen --thaw--> (open)
  */
 
-import { holdsLeases } from '../changeover.js';
-import type { FreezeAction, ImportStep } from '../import-steps.js';
+import { holdsLeases } from './changeover.js';
+import type { FreezeAction, ImportStep } from './steps.js';
 import { renewAll, type ImportTarget } from './copy.js';
 
 const handedOver = 'the cluster is handed over to etcd';

@@ -11,8 +11,8 @@ import {
   openRelays,
   possibleLoss,
   type FenceObservation,
-} from '../changeover.js';
-import { canBeginImport, type ImportAction } from '../import-steps.js';
+} from './changeover.js';
+import { canBeginImport, type ImportAction } from './steps.js';
 import type { StateVersion } from '../versions.js';
 import { beginProblem } from './claim.js';
 import { emptied, importLease, renewAll, type ImportTarget } from './copy.js';

@@ -1,5 +1,5 @@
 import { emptyHash, Hasher, type Hash64 } from '../../runtime/hash.js';
-import { hashText, type HashedText } from '../hashed-text.js';
+import { hashText, type HashedText } from '../texts/hashed-text.js';
 import type { StoreCounters } from '../mvcc/store.js';
 import type { ChunkContent, EntryFragment } from '../snapshot/format.js';
 import { contentLimitBytes, pack, slices, type Sized } from '../snapshot/packing.js';

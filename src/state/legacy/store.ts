@@ -2,14 +2,14 @@ import type sortedBTree from 'sorted-btree';
 import { bulkLoad } from 'sorted-btree/extended/bulkLoad.js';
 import { HashSum, type Hash64 } from '../../runtime/hash.js';
 import type { BytesWrite } from '../codec/write-decoder.js';
-import { chainHash } from '../fnv.js';
-import { appendText, emptyText, hashText, type HashedText } from '../hashed-text.js';
+import { chainHash } from '../texts/fnv.js';
+import { appendText, emptyText, hashText, type HashedText } from '../texts/hashed-text.js';
 import { valueLimitBytes } from '../limits.js';
 import { compareKeys, type StoreCounters } from '../mvcc/store.js';
 import type { GetOperation, Result, WriteOperation, WriteResult } from '../operation.js';
 import type { EntryFragment, StoreSnapshot } from '../snapshot/format.js';
-import type { StateStore } from '../store.js';
-import { valueTooLarge } from '../versioned-texts.js';
+import type { StateStore } from '../texts/text-store.js';
+import { valueTooLarge } from '../texts/versioned-texts.js';
 import { countersOfEntries, entryChunks, entryHash, hashWithKey, keyHash } from './entries.js';
 import { operationOf } from './write-hash.js';
 

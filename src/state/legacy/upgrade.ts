@@ -3,8 +3,8 @@ import { Leases } from '../mvcc/leases.js';
 import { StoreBuilder } from '../mvcc/restore.js';
 import { compareKeys } from '../mvcc/store.js';
 import { versionOf } from '../mvcc/version.js';
-import type { StateStore } from '../store.js';
-import { VersionedTexts } from '../versioned-texts.js';
+import type { StateStore } from '../texts/text-store.js';
+import { VersionedTexts } from '../texts/versioned-texts.js';
 import { utf8Of } from '../codec/write-decoder.js';
 
 /** The entries come from revision 1. Revision 2 is the upgrade, which changes nothing. There is no earlier history. */

@@ -1,5 +1,5 @@
 import { Store } from './store.js';
-import type { StateStore } from '../store.js';
+import type { StateStore } from '../texts/text-store.js';
 import { withByteHashes, withVersionedStore, type StateVersion } from '../versions.js';
 import { InvalidSnapshot, type SnapshotHeader } from '../snapshot/format.js';
 

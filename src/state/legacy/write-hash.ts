@@ -1,9 +1,9 @@
 import { Hasher, type Hash64 } from '../../runtime/hash.js';
 import type { BytesWrite } from '../codec/write-decoder.js';
-import { hashText } from '../hashed-text.js';
+import { hashText } from '../texts/hashed-text.js';
 import type { WriteOperation } from '../operation.js';
-import { kindNumbers } from '../session-entry.js';
-import { textOf } from '../versioned-texts.js';
+import { kindNumbers } from '../sessions/session-entry.js';
+import { textOf } from '../texts/versioned-texts.js';
 
 /** Decodes the key and the value of a write. One that is not valid UTF-8 becomes empty. */
 export const operationOf = ({ kind, key, value }: BytesWrite): WriteOperation => ({

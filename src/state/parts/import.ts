@@ -1,7 +1,7 @@
 import { importStepToWire, importStepFromWire } from '../codec/administration-wire.js';
-import { importStepProblem } from '../import-steps.js';
+import { importStepProblem } from '../import/steps.js';
 import { applyImportStep } from '../import/apply.js';
-import { VersionedTexts } from '../versioned-texts.js';
+import { VersionedTexts } from '../texts/versioned-texts.js';
 import type { Part } from './part.js';
 import { followQuotas } from './quotas.js';
 

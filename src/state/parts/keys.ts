@@ -1,6 +1,6 @@
 import type { Sliced } from '../../runtime/time-slices.js';
 import { isClosed } from '../administration.js';
-import { isHeld } from '../changeover.js';
+import { isHeld } from '../import/changeover.js';
 import { utf8Of } from '../codec/write-decoder.js';
 import { renewLeases, expireLease } from '../mvcc/operation.js';
 import { notAvailable, type GetOperation, type Result, type LeaseCommand } from '../operation.js';

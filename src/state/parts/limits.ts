@@ -9,7 +9,7 @@ import {
   quotaOrigins,
   type LimitsCommand,
   type ClusterLimits,
-} from '../quota.js';
+} from '../quotas/quota.js';
 import { InvalidSnapshot } from '../snapshot/format.js';
 import type { State } from '../state.js';
 import type { SlotContext, Part } from './part.js';

@@ -1,6 +1,6 @@
 import { versionedStoreOf } from '../legacy/upgrade.js';
 import { historyLimitsOf, foundersOf } from '../machine-options.js';
-import { inheritedLimits } from '../quota.js';
+import { inheritedLimits } from '../quotas/quota.js';
 import type { State } from '../state.js';
 import { stateVersions, UnsupportedVersion, stateVersionOf, type StateVersion } from '../versions.js';
 import type { Part } from './part.js';

@@ -7,7 +7,7 @@ import sortedBTree from 'sorted-btree';
 import type { SliceBudget, Sliced } from '../../runtime/time-slices.js';
 import { KeySet } from '../auth/key-set.js';
 import type { BytesWrite } from '../codec/write-decoder.js';
-import { chainHash } from '../fnv.js';
+import { chainHash } from '../texts/fnv.js';
 import type { WriteGuard } from '../mvcc/evaluator.js';
 import { compareKeys, endOf, withPrefix, type KeyRange } from '../mvcc/key-range.js';
 import type { VersionedStore } from '../mvcc/store.js';

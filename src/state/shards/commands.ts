@@ -11,7 +11,7 @@ import {
 } from '../../../gen/synod/shard/v1/state.js';
 import type { Sliced } from '../../runtime/time-slices.js';
 import { isClosed, type Administration } from '../administration.js';
-import { holdsLeases } from '../changeover.js';
+import { holdsLeases } from '../import/changeover.js';
 import { decodeAdministration } from '../codec/administration-wire.js';
 import { untilCompacted } from '../mvcc/history.js';
 import { initialCounters, type VersionedStore } from '../mvcc/store.js';

@@ -8,12 +8,12 @@ import {
   type Sharding,
 } from '../../../gen/synod/shard/v1/state.js';
 import { bufferOf, fromBinaryString } from '../../runtime/bytes.js';
-import { hashText } from '../hashed-text.js';
+import { hashText } from '../texts/hashed-text.js';
 import type { VersionedStore } from '../mvcc/store.js';
 import { hashBytes, live, revisionOf, valueBytesOf, type LeaseId, type Version } from '../mvcc/version.js';
-import { noOwner } from '../owner.js';
-import type { RecentRequests, RecordedRequest } from '../recent-requests.js';
-import { resultText } from '../session-entry.js';
+import { noOwner } from '../sessions/owner.js';
+import type { RecentRequests, RecordedRequest } from '../sessions/recent-requests.js';
+import { resultText } from '../sessions/session-entry.js';
 import type { RequestFragment } from '../snapshot/format.js';
 import { decodeChunk, encodeChunk } from '../snapshot/wire.js';
 import { holdingOf, isLeaving } from './holdings.js';

@@ -2,7 +2,7 @@
 // and the target keeps a margin. These checks are outside the log, which only rejects a piece that exceeds the quota itself.
 
 import type { QuotaUse } from '../../../gen/synod/group/v1/group.js';
-import { entryBytes } from '../quota.js';
+import { entryBytes } from '../quotas/quota.js';
 
 /** As much as clears the alarm of the quota. */
 const marginShare = 0.1;

@@ -7,16 +7,16 @@ import { membershipProblem } from '../../replicated-log/membership-check.js';
 import type { Membership } from '../../replicated-log/membership.js';
 import type { SnapshotBuilder } from '../../replicated-log/state-machine.js';
 import type { Administration } from '../administration.js';
-import { digestOf } from '../digest.js';
+import { digestOf } from '../digest/digest.js';
 import { errorMessage } from '../../runtime/errors.js';
 import { Hasher } from '../../runtime/hash.js';
 import { describeSessionParameters, type SessionParameters } from '../limits.js';
-import type { ClusterLimits } from '../quota.js';
-import { RecentRequests } from '../recent-requests.js';
-import { Sessions } from '../sessions.js';
+import type { ClusterLimits } from '../quotas/quota.js';
+import { RecentRequests } from '../sessions/recent-requests.js';
+import { Sessions } from '../sessions/sessions.js';
 import { StoreBuilder as TextStoreBuilder } from '../legacy/store.js';
-import type { StateStore } from '../store.js';
-import { VersionedTexts } from '../versioned-texts.js';
+import type { StateStore } from '../texts/text-store.js';
+import { VersionedTexts } from '../texts/versioned-texts.js';
 import {
   isSupportedVersion,
   latestVersion,

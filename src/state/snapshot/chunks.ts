@@ -3,10 +3,10 @@ import type { Administration } from '../administration.js';
 import { encodeAdministration } from '../codec/administration-wire.js';
 import { requestIdLimitBytes } from '../limits.js';
 import type { WriteResult } from '../operation.js';
-import { noOwner, ownerField } from '../owner.js';
-import type { RequestsView } from '../recent-requests.js';
-import type { RecordedReply } from '../session-entry.js';
-import type { SessionsView } from '../sessions.js';
+import { noOwner, ownerField } from '../sessions/owner.js';
+import type { RequestsView } from '../sessions/recent-requests.js';
+import type { RecordedReply } from '../sessions/session-entry.js';
+import type { SessionsView } from '../sessions/sessions.js';
 import type { StateVersion } from '../versions.js';
 import type {
   ChunkContent,

@@ -5,11 +5,11 @@ import type { Slot } from '../../replicated-log/ids.js';
 import type { Membership } from '../../replicated-log/membership.js';
 import type { Hash64 } from '../../runtime/hash.js';
 import type { Steps } from '../../runtime/time-slices.js';
-import type { HashedText } from '../hashed-text.js';
+import type { HashedText } from '../texts/hashed-text.js';
 import type { SessionParameters } from '../limits.js';
 import type { ClientId, WriteResult } from '../operation.js';
-import type { Owner } from '../owner.js';
-import type { ClusterLimits } from '../quota.js';
+import type { Owner } from '../sessions/owner.js';
+import type { ClusterLimits } from '../quotas/quota.js';
 
 /** Limit of an encoded chunk. */
 export const chunkLimitBytes = 256 * 1024;

@@ -2,13 +2,13 @@ import type { Administration } from '../administration.js';
 import { decodeAdministration } from '../codec/administration-wire.js';
 import type { Lease } from '../mvcc/leases.js';
 import { appendBytes, hashBytes, versionOf, withOrigin, type Version } from '../mvcc/version.js';
-import { appendText, hashText, type HashedText } from '../hashed-text.js';
+import { appendText, hashText, type HashedText } from '../texts/hashed-text.js';
 import { highestRequestLimits, keyLimitBytes, valueLimitBytes } from '../limits.js';
 import type { WriteResult } from '../operation.js';
-import { ownerField } from '../owner.js';
-import { recordedReply, resultText } from '../session-entry.js';
-import type { RecordedRequest } from '../recent-requests.js';
-import type { RestoredSession } from '../sessions.js';
+import { ownerField } from '../sessions/owner.js';
+import { recordedReply, resultText } from '../sessions/session-entry.js';
+import type { RecordedRequest } from '../sessions/recent-requests.js';
+import type { RestoredSession } from '../sessions/sessions.js';
 import { stateVersionOf } from '../versions.js';
 import {
   InvalidSnapshot,

@@ -8,11 +8,11 @@ import {
   type Version as VersionMessage,
 } from '../../../gen/synod/snapshot/v1/snapshot.js';
 import { hash64Bytes, hash64From } from '../../runtime/hash.js';
-import { hashText } from '../hashed-text.js';
+import { hashText } from '../texts/hashed-text.js';
 import { isStoreRefusal } from '../mvcc/transaction.js';
 import { hashBytes, type HashedBytes } from '../mvcc/version.js';
 import { clientId, type WriteResult } from '../operation.js';
-import { ownerField } from '../owner.js';
+import { ownerField } from '../sessions/owner.js';
 import { limitsToWire, limitsFromWire } from '../parts/limits.js';
 import { membershipToWire, membershipFromWire } from '../parts/members.js';
 import {

@@ -21,7 +21,7 @@ import {
   type Result,
   type WriteResult,
 } from '../operation.js';
-import { noOwner } from '../owner.js';
+import { noOwner } from '../sessions/owner.js';
 import type { SlotContext } from '../parts/part.js';
 import { applyQuotaChange, quotaCheckOf } from '../parts/quotas.js';
 import { runOverGroups } from '../parts/shards.js';
@@ -29,7 +29,7 @@ import { isFenced, rightsChanged, applyAuthChange } from '../parts/users.js';
 import { notHere, acceptsKey, acceptsOperation, readsLostHistory, footprintOf } from '../shards/ownership.js';
 import { borderLimitBytes } from '../shards/spans.js';
 import type { State } from '../state.js';
-import { noSpace } from '../versioned-texts.js';
+import { noSpace } from '../texts/versioned-texts.js';
 import { isFreeRewrite } from './claim-rewrite.js';
 import { textsOf, type Write } from './entry.js';
 import {

@@ -11,7 +11,7 @@ import { decodeCommand } from '../codec/command.js';
 import { readSession, commandTags, argumentTags } from '../codec/encoded-write.js';
 import { readIssuer } from '../codec/issuer.js';
 import type { WriteOperation, Session, SessionOperation, Command, WriteCommand } from '../operation.js';
-import { ownerField } from '../owner.js';
+import { ownerField } from '../sessions/owner.js';
 import { readTransaction } from './transaction-codec.js';
 
 /** A write of `KVService`. */

@@ -3,7 +3,7 @@ import { Reader } from '../../runtime/protobuf.js';
 import { commandTags } from '../codec/encoded-write.js';
 import type { BytesWrite } from '../codec/write-decoder.js';
 import { textHashOf } from '../legacy/write-hash.js';
-import { kindNumbers } from '../session-entry.js';
+import { kindNumbers } from '../sessions/session-entry.js';
 
 /** Distinguishes a copy of a write from another write with the same sequence. */
 export interface WriteIdentity {

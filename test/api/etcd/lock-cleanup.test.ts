@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { outcomeUnknown, refusalError } from '../../../src/api/etcd/errors.js';
 import { LockCleanup } from '../../../src/api/etcd/lock-cleanup.js';
 import { Cancellation } from '../../../src/runtime/cancellation.js';
-import { StoreRefused } from '../../../src/state/read-view.js';
+import { StoreRefused } from '../../../src/state/reads/read-view.js';
 import { FakeClock, turns } from '../../support/fake-clock.js';
 
 const limitBytes = 4 * 2 ** 20;

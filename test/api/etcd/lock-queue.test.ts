@@ -9,7 +9,7 @@ import { Cancellation } from '../../../src/runtime/cancellation.js';
 import { seededRandom } from '../../../src/runtime/random.js';
 import { SimulatedDisk } from '../../../src/sim/disk/disk.js';
 import type { KeyRange } from '../../../src/state/mvcc/key-range.js';
-import { ReadView } from '../../../src/state/read-view.js';
+import { ReadView } from '../../../src/state/reads/read-view.js';
 import { countRows, instantClock, PairedStates } from '../../replica/state-file/paired-states.js';
 import { putting, transaction } from '../../state/driven-state.js';
 import { turns } from '../../support/fake-clock.js';

@@ -6,7 +6,7 @@ import { LockQueue } from '../../../src/api/etcd/lock-queue.js';
 import { Cancellation } from '../../../src/runtime/cancellation.js';
 import { seededRandom } from '../../../src/runtime/random.js';
 import { SimulatedDisk } from '../../../src/sim/disk/disk.js';
-import { ReadView } from '../../../src/state/read-view.js';
+import { ReadView } from '../../../src/state/reads/read-view.js';
 import { instantClock, PairedStates } from '../../replica/state-file/paired-states.js';
 import { putting, transaction } from '../../state/driven-state.js';
 import { WatchedStore } from './watched-store.js';

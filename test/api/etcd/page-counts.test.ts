@@ -7,7 +7,7 @@ import { seededRandom } from '../../../src/runtime/random.js';
 import { SimulatedDisk } from '../../../src/sim/disk/disk.js';
 import type { KeyRange } from '../../../src/state/mvcc/key-range.js';
 import type { SessionOperation } from '../../../src/state/operation.js';
-import { ReadView } from '../../../src/state/read-view.js';
+import { ReadView } from '../../../src/state/reads/read-view.js';
 import { instantClock, PairedStates } from '../../replica/state-file/paired-states.js';
 import { putting, transaction } from '../../state/driven-state.js';
 import { moveAll, moveNumber, twoGroups } from '../../state/shards/two-groups.js';

@@ -7,7 +7,7 @@ import type { WatchSettings } from '../../../src/api/etcd/watch-settings.js';
 import { seededRandom } from '../../../src/runtime/random.js';
 import { SimulatedDisk } from '../../../src/sim/disk/disk.js';
 import { oneKey, withPrefix } from '../../../src/state/mvcc/key-range.js';
-import { ReadView } from '../../../src/state/read-view.js';
+import { ReadView } from '../../../src/state/reads/read-view.js';
 import { PairedStates } from '../../replica/state-file/paired-states.js';
 import { putting, transaction } from '../../state/driven-state.js';
 import { describeEvent, WatchedStore, type WatchingClient } from './watched-store.js';

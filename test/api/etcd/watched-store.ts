@@ -11,7 +11,7 @@ import type { KeyRange } from '../../../src/state/mvcc/key-range.js';
 import type { StoreOperation } from '../../../src/state/mvcc/operation.js';
 import { emptyStore } from '../../../src/state/mvcc/store.js';
 import { hashBytes } from '../../../src/state/mvcc/version.js';
-import { ReadView } from '../../../src/state/read-view.js';
+import { ReadView } from '../../../src/state/reads/read-view.js';
 import { run } from '../../state/mvcc/at-once.js';
 import { restored } from '../../state/mvcc/restored.js';
 import { FakeClock } from '../../support/fake-clock.js';

@@ -9,7 +9,7 @@ import { ClerkError } from '../../../src/index.js';
 import { CallError } from '../../../src/rpc/call-error.js';
 import { requestIdKey } from '../../../src/rpc/metadata.js';
 import { ownerNamed } from '../../../src/api/access/owner.js';
-import { RecentRequests } from '../../../src/state/recent-requests.js';
+import { RecentRequests } from '../../../src/state/sessions/recent-requests.js';
 import { forClient, forLoopback, forPeer, TestAuthority } from '../../support/certificates.js';
 import { Groups, shards } from '../../support/groups.js';
 import { rejection } from '../../support/rejection.js';

@@ -11,7 +11,7 @@ import { Cancellation } from '../../../src/runtime/cancellation.js';
 import { ampleMemory, MemoryPlan } from '../../../src/runtime/memory-plan.js';
 import { ReadExpired } from '../../../src/runtime/table.js';
 import { TimeSlices } from '../../../src/runtime/time-slices.js';
-import { TooManyKeys } from '../../../src/state/request-memory.js';
+import { TooManyKeys } from '../../../src/state/reads/request-memory.js';
 import { FakeClock } from '../../support/fake-clock.js';
 import { rejection } from '../../support/rejection.js';
 

@@ -8,7 +8,7 @@ import { Journal, type JournalSource } from '../../../src/backup/archive/journal
 import { FileNames, ownerOf, pathOf, suffixes } from '../../../src/backup/archive/names.js';
 import { PendingFrame } from '../../../src/backup/archive/pending.js';
 import { realHost } from '../../../src/backup/host.js';
-import { ReadView } from '../../../src/state/read-view.js';
+import { ReadView } from '../../../src/state/reads/read-view.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../../processes/temporary-directory.js';
 import { DrivenState, putting, transaction } from '../../state/driven-state.js';
 import { restore } from './archived-cluster.js';

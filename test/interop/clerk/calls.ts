@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { ClerkError, type Change, type Clerk } from '../../../src/client/index.js';
-import { chainHash } from '../../../src/state/fnv.js';
+import { chainHash } from '../../../src/state/texts/fnv.js';
 import { itWhenExhaustive } from '../../support/exhaustive.js';
 import { rejection } from '../../support/rejection.js';
 import { hangLimitMs, isExhaustive } from '../../support/run-settings.js';

@@ -5,7 +5,7 @@ import { Cancellation } from '../../../src/runtime/cancellation.js';
 import { seededRandom } from '../../../src/runtime/random.js';
 import { defaultSessionParameters } from '../../../src/state/limits.js';
 import { rangeCost } from '../../../src/replica/queue/cost.js';
-import { ReadView } from '../../../src/state/read-view.js';
+import { ReadView } from '../../../src/state/reads/read-view.js';
 import { FakeClock } from '../../support/fake-clock.js';
 
 const forever = () => new Promise<never>(() => undefined);

@@ -9,7 +9,7 @@ import { SimulatedDisk } from '../../../src/sim/disk/disk.js';
 import { encodeCommand } from '../../../src/state/codec/command.js';
 import { oneKey } from '../../../src/state/mvcc/key-range.js';
 import { clientId, type SessionOperation } from '../../../src/state/operation.js';
-import { ReadView } from '../../../src/state/read-view.js';
+import { ReadView } from '../../../src/state/reads/read-view.js';
 import { storeChunks } from '../../../src/state/snapshot/store-chunks.js';
 import { range } from '../../api/etcd/etcd-client.js';
 import { putting, transaction } from '../../state/driven-state.js';

@@ -5,7 +5,7 @@ import { defaultSessionParameters } from '../../../src/state/limits.js';
 import { KeyValueStateMachine } from '../../../src/state/machine.js';
 import { unjoined } from '../../../src/state/shards/holdings.js';
 import { configureStore } from '../../../src/state/shards/commands.js';
-import { ReadView } from '../../../src/state/read-view.js';
+import { ReadView } from '../../../src/state/reads/read-view.js';
 import { summary, WatchedStore } from '../../api/etcd/watched-store.js';
 import { DrivenState, putting, transaction } from '../../state/driven-state.js';
 import { everything, instantClock, PairedStates } from './paired-states.js';

@@ -3,7 +3,7 @@ import { seededRandom, type Random } from '../../../src/runtime/random.js';
 import { ReadExpired } from '../../../src/runtime/table.js';
 import { atOnce } from '../../../src/runtime/time-slices.js';
 import { SimulatedDisk } from '../../../src/sim/disk/disk.js';
-import type { ImportAction } from '../../../src/state/import-steps.js';
+import type { ImportAction } from '../../../src/state/import/steps.js';
 import type { KeyValueStateMachine } from '../../../src/state/machine.js';
 import type { ImportedChange } from '../../../src/state/mvcc/import.js';
 import { totalsOf } from '../../../src/state/mvcc/view.js';

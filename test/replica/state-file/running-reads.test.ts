@@ -7,7 +7,7 @@ import { seededRandom } from '../../../src/runtime/random.js';
 import { ReadExpired } from '../../../src/runtime/table.js';
 import { SimulatedDisk } from '../../../src/sim/disk/disk.js';
 import type { KeyValueStateMachine } from '../../../src/state/machine.js';
-import { ReadView } from '../../../src/state/read-view.js';
+import { ReadView } from '../../../src/state/reads/read-view.js';
 import { range, reads, txn } from '../../api/etcd/etcd-client.js';
 import { putting, transaction } from '../../state/driven-state.js';
 import { everything, instantClock, PairedStates } from './paired-states.js';

@@ -6,7 +6,7 @@ import { SimulatedDisk } from '../../../src/sim/disk/disk.js';
 import { putSpan } from '../../../src/state/mvcc/disk/key-counts.js';
 import { addressOf, after } from '../../../src/state/mvcc/disk/layout.js';
 import { hashBytes } from '../../../src/state/mvcc/version.js';
-import { ReadView } from '../../../src/state/read-view.js';
+import { ReadView } from '../../../src/state/reads/read-view.js';
 import { putting, transaction } from '../../state/driven-state.js';
 import { everything, instantClock, PairedStates } from './paired-states.js';
 

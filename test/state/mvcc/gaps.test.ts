@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { seededRandom } from '../../../src/runtime/random.js';
 import { SimulatedDisk } from '../../../src/sim/disk/disk.js';
 import { withPrefix } from '../../../src/state/mvcc/key-range.js';
-import { ReadView } from '../../../src/state/read-view.js';
+import { ReadView } from '../../../src/state/reads/read-view.js';
 import { middleOf } from '../../../src/state/shards/middle.js';
 import { everything, instantClock, PairedStates, textOf } from '../../replica/state-file/paired-states.js';
 import { DrivenState, putting, transaction } from '../driven-state.js';

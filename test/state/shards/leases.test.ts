@@ -3,7 +3,7 @@ import { Step, type LeaseName, type LeaseStep } from '../../../gen/synod/shard/v
 import { atOnce } from '../../../src/runtime/time-slices.js';
 import type { StoreOperation } from '../../../src/state/mvcc/operation.js';
 import { hashBytes } from '../../../src/state/mvcc/version.js';
-import { entryBytes, usedBytes } from '../../../src/state/quota.js';
+import { entryBytes, usedBytes } from '../../../src/state/quotas/quota.js';
 import { applyLeaseStep, fenceOf } from '../../../src/state/shards/leases.js';
 import type { Span } from '../../../src/state/shards/spans.js';
 import { named, putCommand } from '../../support/commands.js';

@@ -4,14 +4,14 @@ import { internalCall, type CalledReplica } from '../../../src/api/call/call.js'
 import { taskRunner } from '../../../src/api/call/pipeline.js';
 import { stateTask } from '../../../src/api/call/task.js';
 import { NotHere } from '../../../src/api/shards/placement.js';
-import { hashText } from '../../../src/state/hashed-text.js';
+import { hashText } from '../../../src/state/texts/hashed-text.js';
 import { oneKey } from '../../../src/state/mvcc/key-range.js';
 import { lastRevision } from '../../../src/state/mvcc/lanes.js';
 import { isTimed } from '../../../src/state/mvcc/leases.js';
 import type { Outcome, Transaction } from '../../../src/state/mvcc/transaction.js';
 import { revisionOf } from '../../../src/state/mvcc/version.js';
-import { ReadView, StoreRefused } from '../../../src/state/read-view.js';
-import { RecentRequests } from '../../../src/state/recent-requests.js';
+import { ReadView, StoreRefused } from '../../../src/state/reads/read-view.js';
+import { RecentRequests } from '../../../src/state/sessions/recent-requests.js';
 import { notHere } from '../../../src/state/shards/ownership.js';
 import { restoredGroup } from '../../../src/state/shards/restore.js';
 import { identityOf } from '../../../src/state/writes/write-identity.js';

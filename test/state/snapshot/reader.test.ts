@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { incarnation, replicaId } from '../../../src/replicated-log/ids.js';
 import { foundedBy } from '../../../src/replicated-log/membership.js';
 import { Hasher } from '../../../src/runtime/hash.js';
-import { emptyText, hashText } from '../../../src/state/hashed-text.js';
+import { emptyText, hashText } from '../../../src/state/texts/hashed-text.js';
 import {
   defaultSessionParameters,
   keyLimitBytes,

@@ -5,7 +5,7 @@ import { callBytes } from '../../../src/grpc-server/stream.js';
 import { requestIdKey } from '../../../src/rpc/metadata.js';
 import { authLimitBytes } from '../../../src/state/auth/auth.js';
 import { defaultSessionParameters, requestIdLimitBytes } from '../../../src/state/limits.js';
-import { requestLimit } from '../../../src/state/recent-requests.js';
+import { requestLimit } from '../../../src/state/sessions/recent-requests.js';
 import { nested, put, puts, range, txn } from '../../api/etcd/etcd-client.js';
 import { shuffled } from '../../scenarios/random-choices.js';
 import type { Call, Connection } from '../connection.js';

@@ -1,0 +1,190 @@
+import { Hasher, HashSum, type Hash64 } from '../../runtime/hash.js';
+import { hashText } from '../texts/hashed-text.js';
+import { recordedRepliesLimitBytes } from '../limits.js';
+import type { WriteResult } from '../operation.js';
+import { noOwner, ownerField, type Owner } from './owner.js';
+import { recordedReply, replyBytes, resultText, type RecordedReply } from './session-entry.js';
+import { Shares, type Measure } from './shares.js';
+import type { WriteIdentity } from '../writes/write-identity.js';
+
+/** Part of the state version, like the limits of values. `Shares` decides which request goes when there are more. */
+export const requestLimit = 65_536;
+/** Limit of the recorded replies. Only those to PutHash have more than 64 bytes. */
+const repliesLimitBytes = 64 * 1024 * 1024;
+
+/** A write that its client has named. The `sequence` of its reply counts these writes. */
+export interface RecordedRequest {
+  readonly id: string;
+  readonly reply: RecordedReply;
+  /** The start of a key of the write, with which the request moves (S12). From state version 9 on. */
+  readonly key?: string | undefined;
+  readonly isImported?: boolean | undefined;
+  /** Decides only which request is evicted. A retry finds the request even if another user sends it. */
+  readonly owner?: Owner;
+}
+
+/** An immutable view of the table. */
+export interface RequestsView {
+  readonly size: number;
+  readonly sum: Hash64;
+  /** Oldest first. */
+  readonly requests: readonly RecordedRequest[];
+}
+
+export function requestHash({
+  id,
+  reply,
+  key,
+  isImported = false,
+  owner = noOwner,
+}: RecordedRequest): Hash64 {
+  const hasher = new Hasher(reply).text(id);
+  if (owner !== noOwner) hasher.number(owner);
+  return (key === undefined ? hasher : hasher.text(key).number(Number(isImported))).finish();
+}
+
+/** Requests that share the limits. */
+interface Queue {
+  /** Oldest first. */
+  readonly requests: Map<string, RecordedRequest>;
+  readonly shares: Shares<RecordedRequest>;
+  repliesBytes: number;
+  /** Stands before the oldest request. A new iterator would first pass the places of up to 65,536 deleted ones. */
+  cursor?: Iterator<RecordedRequest, undefined> | undefined;
+}
+
+const newQueue = (count: number): Queue => ({
+  requests: new Map(),
+  shares: new Shares({ count, bytes: recordedRepliesLimitBytes.ofRequestIds }),
+  repliesBytes: 0,
+});
+
+const inOrder = (requests: RecordedRequest[]): RecordedRequest[] =>
+  requests.sort((one, other) => one.reply.sequence - other.reply.sequence);
+
+/** The detail is recorded in sessions and covered by the digest. Only a new state version may reword it. */
+const reused = (id: string): WriteResult => ({
+  kind: 'refused',
+  refusal: 'request-id-reused',
+  detail: `the request id "${id}" belongs to another write; each write needs its own`,
+});
+
+/**
+ * The replies to the latest writes with a request id, part of the replicated state (R8). Clients without a session can repeat such
+ * writes. Copies are detected when they are applied, in log order.
+ */
+export class RecentRequests {
+  readonly #own: Queue;
+  /** A move must not displace the requests of this group's own clients. */
+  readonly #imported: Queue;
+  readonly #sum = new HashSum();
+  #next = 1;
+
+  /** @param limit other than `requestLimit` only in tests */
+  constructor(private readonly limit = requestLimit) {
+    this.#own = newQueue(limit);
+    this.#imported = newQueue(limit);
+  }
+
+  get size(): number {
+    return this.#own.requests.size + this.#imported.requests.size;
+  }
+
+  /** Sum of the hashes of all requests. */
+  get sum(): Hash64 {
+    return this.#sum;
+  }
+
+  /** Returns the result for a write whose id is known, and undefined if the write is to run. */
+  recorded(id: string, identity: WriteIdentity): WriteResult | undefined {
+    const reply = this.#find(id)?.reply;
+    if (reply?.writeHash === undefined) return undefined;
+    return identity.hasHash(reply.writeHash) ? reply.result : reused(id);
+  }
+
+  /** Records the result of a write whose id is not known. */
+  record(id: string, identity: WriteIdentity, result: WriteResult, key?: string, owner?: Owner): void {
+    const text = hashText(resultText(result));
+    this.add({
+      id,
+      key,
+      ...ownerField(owner),
+      reply: recordedReply({ sequence: this.#next, result, text, writeHash: identity.hash }),
+    });
+  }
+
+  /** Adds a request of another group, unless it is known from an earlier stay of its key. */
+  import(
+    id: string,
+    key: string | undefined,
+    reply: Pick<RecordedReply, 'result' | 'text' | 'writeHash'>,
+    owner?: Owner,
+  ): void {
+    if (this.#find(id) === undefined)
+      this.add({
+        id,
+        key,
+        isImported: true,
+        ...ownerField(owner),
+        reply: recordedReply({ ...reply, sequence: this.#next }),
+      });
+  }
+
+  /** Adds the next request, and gives up the oldest ones beyond the limits. */
+  add(request: RecordedRequest): void {
+    const { id, reply, isImported, owner = noOwner } = request;
+    const queue = isImported ? this.#imported : this.#own;
+    queue.requests.set(id, request);
+    queue.shares.add(owner, reply.sequence, request, replyBytes(reply));
+    queue.repliesBytes += replyBytes(reply);
+    this.#sum.add(requestHash(request));
+    this.#next = reply.sequence + 1;
+    while (queue.requests.size > this.limit) this.#evict(queue, 'count');
+    while (queue.repliesBytes > repliesLimitBytes) this.#evict(queue, 'bytes');
+  }
+
+  /** Gives up the oldest requests until the replies of the others fit into a lower limit. */
+  trim(limitBytes: number): void {
+    while (this.#own.repliesBytes > limitBytes) this.#evict(this.#own, 'bytes');
+    while (this.#imported.repliesBytes > limitBytes) this.#evict(this.#imported, 'bytes');
+  }
+
+  /** The requests for some keys that follow a sequence, in order. */
+  after(sequence: number, hasKey: (key: string) => boolean): RecordedRequest[] {
+    return inOrder(
+      this.#all().filter(({ key, reply }) => reply.sequence > sequence && key !== undefined && hasKey(key)),
+    );
+  }
+
+  view(): RequestsView {
+    const { first, second } = this.#sum;
+    return { size: this.size, sum: { first, second }, requests: inOrder(this.#all()) };
+  }
+
+  #all(): RecordedRequest[] {
+    return [...this.#own.requests.values(), ...this.#imported.requests.values()];
+  }
+
+  #find(id: string): RecordedRequest | undefined {
+    return this.#own.requests.get(id) ?? this.#imported.requests.get(id);
+  }
+
+  /** The newest request must stay, because a replica that loads a snapshot derives `#next` from it (R13). */
+  #ownerToEvict({ shares }: Queue, measure: Measure): Owner | undefined {
+    const owner = shares.largest(measure);
+    const hasOnlyNewest = owner !== undefined && shares.oldestOf(owner)?.reply.sequence === this.#next - 1;
+    return hasOnlyNewest ? shares.largest(measure, owner) : owner;
+  }
+
+  #evict(queue: Queue, measure: Measure): void {
+    const owner = this.#ownerToEvict(queue, measure);
+    // An iterator that stands still would keep every table that its map has outgrown.
+    queue.cursor = owner === undefined ? (queue.cursor ?? queue.requests.values()) : undefined;
+    const oldest = owner === undefined ? queue.cursor?.next().value : queue.shares.oldestOf(owner);
+    if (oldest === undefined) return;
+    queue.requests.delete(oldest.id);
+    queue.shares.delete(oldest.owner ?? noOwner, oldest.reply.sequence, replyBytes(oldest.reply));
+    queue.repliesBytes -= replyBytes(oldest.reply);
+    this.#sum.subtract(requestHash(oldest));
+  }
+}
