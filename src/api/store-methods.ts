@@ -1,4 +1,4 @@
-import type { ServiceBackend } from '../replica/service-backend.js';
+import type { ServiceBackend } from '../replica/requests/service-backend.js';
 import { ampleMemory } from '../runtime/memory-plan.js';
 import type { AccessControl } from './access/access-control.js';
 import { importMethod } from './admin/import.js';

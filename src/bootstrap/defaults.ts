@@ -1,5 +1,5 @@
 import { defaultWatchSettings } from '../api/etcd/watch-settings.js';
-import type { EngineName } from '../replica/engine.js';
+import type { EngineName } from '../replica/engine/engine.js';
 
 export {
   defaultRequestLimits,

@@ -4,7 +4,7 @@ import {
   type JoinRequest,
   type JoinResponse,
 } from '../../gen/synod/peer/v1/peer.js';
-import { foundRenewalsCodec, renewalQueryCodec } from '../replica/lease-wire.js';
+import { foundRenewalsCodec, renewalQueryCodec } from '../replica/leases/wire.js';
 import { helloCodec } from '../replica/membership/handshake-wire.js';
 import { joinedClusterToWire, joinRequestFromWire } from '../replica/membership/join-wire.js';
 import type { Replica } from '../replica/replica.js';
@@ -12,7 +12,7 @@ import type { CommonLink } from '../replica/replica-options.js';
 import { pullRequestCodec, transferChunkCodec } from '../replica/snapshots/transfer-wire.js';
 import type { ReplicaId } from '../replicated-log/ids.js';
 import type { PeerRegistry } from '../replicated-log/peer-registry.js';
-import { invalidArgument } from '../replica/call-errors.js';
+import { invalidArgument } from '../replica/requests/call-errors.js';
 import { serveUnary, type CallContext } from '../rpc/handlers.js';
 import {
   countMalformed,

@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import type { AnyEngineName } from '../replica/engine.js';
+import type { AnyEngineName } from '../replica/engine/engine.js';
 import { wrongUsage } from './errors.js';
 
 /** Flags set on the command line or in a configuration file, by attribute name: `dataDir`. */

@@ -1,5 +1,5 @@
 import { InvalidArgumentError, Option, type Command } from 'commander';
-import type { AnyEngineName, EngineName } from '../replica/engine.js';
+import type { AnyEngineName, EngineName } from '../replica/engine/engine.js';
 import { formatAddress, parseAddress, splitEndpoint, withoutScheme } from '../rpc/address.js';
 import { errorMessage } from '../runtime/errors.js';
 import { defaultEngine } from '../bootstrap/defaults.js';

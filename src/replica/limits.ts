@@ -13,7 +13,7 @@ import { applyLimitsCommand, hasAlarm, usedBytes, type SetLimits } from '../stat
 import { sizeText } from '../state/shards/room.js';
 import { allKeys, quotedKey } from '../state/shards/spans.js';
 import { addSpace, firstCursor, spaceSums, type SpaceCursor } from '../state/usage/space.js';
-import type { ProposableLog } from './frontend.js';
+import type { ProposableLog } from './requests/frontend.js';
 import type { HelloProtocol, LimitsProposal } from './membership/handshake.js';
 import type { ReplicaSettings } from './replica-options.js';
 

@@ -2,7 +2,7 @@ import { PeerRegistry } from '../replicated-log/peer-registry.js';
 import { MemoryPlan } from '../runtime/memory-plan.js';
 import { KeyValueStateMachine } from '../state/machine.js';
 import { Trail } from '../trail/trail.js';
-import type { DivergenceDetector } from './divergence.js';
+import type { DivergenceDetector } from './health/divergence.js';
 import { epochsOf } from './membership/manager.js';
 import { MembershipStore } from './membership/membership-store.js';
 import type { ReplicaSettings } from './replica-options.js';

@@ -4,7 +4,7 @@ import { encodeCommand } from '../state/codec/command.js';
 import type { KeyValueStateMachine } from '../state/machine.js';
 import { withPrefix, type KeyRange } from '../state/mvcc/key-range.js';
 import type { VersionReader } from '../state/mvcc/reader.js';
-import type { ProposableLog } from './frontend.js';
+import type { ProposableLog } from './requests/frontend.js';
 import type { ReplicaSettings } from './replica-options.js';
 
 export interface CountingOptions {

@@ -8,7 +8,7 @@ import type { Clock } from '../runtime/clock.js';
 import type { Logger } from '../runtime/logger.js';
 import { hasChangedOver, isFencing, type RelayRoute } from '../state/import/changeover.js';
 import type { ImportAction } from '../state/import/steps.js';
-import type { ServiceBackend } from './service-backend.js';
+import type { ServiceBackend } from './requests/service-backend.js';
 
 export type RelayMode = 'holding' | 'relaying' | 'serving';
 

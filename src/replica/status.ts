@@ -10,8 +10,8 @@ import {
 import type { PeerRegistry, RefusalCause } from '../replicated-log/peer-registry.js';
 import type { LogStatus, ReplicatedLog } from '../replicated-log/replicated-log.js';
 import type { DataDirectory } from './directory/data-directory.js';
-import type { DigestChecks } from './divergence.js';
-import type { AnyEngineName, EngineName, LeaderStatus, SlowMemberStatus } from './engine.js';
+import type { DigestChecks } from './health/divergence.js';
+import type { AnyEngineName, EngineName, LeaderStatus, SlowMemberStatus } from './engine/engine.js';
 import type { Checkpoint, HelloProtocol } from './membership/handshake.js';
 
 export interface PeerStatus {

@@ -5,7 +5,7 @@ import { acceptingLaterRevisions, SimpleTokens, type Tokens } from '../api/acces
 import { authErrors } from '../api/etcd/errors.js';
 import { realClock } from '../nodejs/clock.js';
 import { realRandom } from '../nodejs/random.js';
-import type { ServiceBackend } from '../replica/service-backend.js';
+import type { ServiceBackend } from '../replica/requests/service-backend.js';
 import { errorMessage } from '../runtime/errors.js';
 import { BcryptPasswords } from './bcrypt.js';
 import type { NodeConfig } from './config.js';

@@ -6,7 +6,7 @@ import {
   type Voters as VotersMessage,
 } from '../../gen/synod/inspect/v1/inspect.js';
 import { formatBallot } from '../replicated-log/ballot.js';
-import type { LeaderStatus } from '../replica/engine.js';
+import type { LeaderStatus } from '../replica/engine/engine.js';
 import type { PeerStatus, ReplicaStatus, ViewStatus, VotersStatus } from '../replica/status.js';
 import { buildInfo } from '../bootstrap/build-info.js';
 

@@ -2,7 +2,7 @@ import { omnipaxosJournal } from '../engines/omnipaxos/records.js';
 import { omnipaxosLink, serveOmnipaxosPeer } from '../engines/omnipaxos/service.js';
 import { realClock } from '../nodejs/clock.js';
 import { realRandom } from '../nodejs/random.js';
-import { omnipaxosEngine } from '../replica/omnipaxos-engine.js';
+import { omnipaxosEngine } from '../replica/engine/omnipaxos-engine.js';
 import type { Slot } from '../replicated-log/ids.js';
 import { defaultElectionTimeoutMs } from '../bootstrap/defaults.js';
 import { OmnipaxosPeer } from './deprecated/omnipaxos-peer.js';

@@ -1,5 +1,5 @@
 import type { Interceptor } from '@grpc/grpc-js';
-import type { EngineName } from '../replica/engine.js';
+import type { EngineName } from '../replica/engine/engine.js';
 import type { ReadPath } from '../replica/replica-options.js';
 import type { Logger } from '../runtime/logger.js';
 import type { SessionParameters } from '../state/limits.js';

@@ -2,7 +2,7 @@ import { paxosJournal } from '../engines/paxos/records.js';
 import { paxosLink, servePaxosPeer } from '../engines/paxos/service.js';
 import { realClock } from '../nodejs/clock.js';
 import { realRandom } from '../nodejs/random.js';
-import { paxosEngine } from '../replica/paxos-engine.js';
+import { paxosEngine } from '../replica/engine/paxos-engine.js';
 import { PaxosPeer } from './deprecated/paxos-peer.js';
 import {
   startStandalonePeer,

@@ -1,4 +1,4 @@
-import type { AnyEngineName } from '../replica/engine.js';
+import type { AnyEngineName } from '../replica/engine/engine.js';
 import { partitionShapes } from './faults/fault.js';
 import { occurrenceOf, type Totals } from './totals.js';
 

@@ -1,5 +1,5 @@
 import type { SessionParameters } from '../state/limits.js';
-import type { AnyEngineName } from '../replica/engine.js';
+import type { AnyEngineName } from '../replica/engine/engine.js';
 import type { LimitsProposal } from '../replica/membership/handshake.js';
 import type { LogLimits } from '../replica/snapshots/compactor.js';
 import { seededRandom, type Random } from '../runtime/random.js';

@@ -1,5 +1,5 @@
 import { z } from 'zod';
-import type { AnyEngineName } from '../replica/engine.js';
+import type { AnyEngineName } from '../replica/engine/engine.js';
 import { seedResult, simulatedEngines, type SeedResult } from './seed-result.js';
 
 const occurrence = z.object({

@@ -14,7 +14,7 @@ import {
   refusalError,
   sessionlessWriteError,
   wrongCluster,
-} from '../../src/replica/call-errors.js';
+} from '../../src/replica/requests/call-errors.js';
 import { membersNotReady, membersRefused } from '../../src/replica/membership/operations.js';
 import { notAcrossGroups, originNotRecorded, shardsRefused } from '../../src/replica/shards/local-group.js';
 import { LogError } from '../../src/replicated-log/errors.js';

@@ -6,7 +6,7 @@ import {
   type Result,
   type Session,
 } from '../../src/state/operation.js';
-import { wrongCluster } from '../../src/replica/call-errors.js';
+import { wrongCluster } from '../../src/replica/requests/call-errors.js';
 import type { CallOptions } from '../../src/rpc/call.js';
 import { CallError, type CallErrorDetails } from '../../src/rpc/call-error.js';
 import type { Clock } from '../../src/runtime/clock.js';

@@ -4,7 +4,7 @@ import { ClerkError } from '../../src/client/errors.js';
 import { encodeCommand } from '../../src/state/codec/command.js';
 import { chainHash } from '../../src/state/texts/fnv.js';
 import type { ClientId, Result } from '../../src/state/operation.js';
-import type { EngineName } from '../../src/replica/engine.js';
+import type { EngineName } from '../../src/replica/engine/engine.js';
 import { LogError } from '../../src/replicated-log/errors.js';
 import { limits } from '../../src/replicated-log/limits.js';
 import type { ReplicatedLog } from '../../src/replicated-log/replicated-log.js';

@@ -5,7 +5,7 @@ import {
   type GetStatusResponse,
 } from '../../gen/synod/inspect/v1/inspect.js';
 import { Clerk } from '../../src/client/clerk.js';
-import type { AnyEngineName } from '../../src/replica/engine.js';
+import type { AnyEngineName } from '../../src/replica/engine/engine.js';
 import { parseAddress } from '../../src/rpc/address.js';
 import { peerAddressOf } from '../../src/server/addresses.js';
 import { openChannel, unaryCall } from '../../src/rpc/channel.js';

@@ -1,7 +1,7 @@
 import type { DescMethod } from '@bufbuild/protobuf';
 import type { Client, StatusObject } from '@grpc/grpc-js';
 import type { GetStatusResponse } from '../../gen/synod/inspect/v1/inspect.js';
-import type { AnyEngineName } from '../../src/replica/engine.js';
+import type { AnyEngineName } from '../../src/replica/engine/engine.js';
 import { seededRandom, type Random } from '../../src/runtime/random.js';
 import { FuzzedCluster, type Target } from './cluster.js';
 import { pairAwayFromLeader, type Facts } from './facts.js';

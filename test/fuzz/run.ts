@@ -1,6 +1,6 @@
 import { status } from '@grpc/grpc-js';
 import { parseArgs } from 'node:util';
-import type { AnyEngineName } from '../../src/replica/engine.js';
+import type { AnyEngineName } from '../../src/replica/engine/engine.js';
 import { killCommands } from '../processes/command.js';
 import { fuzzCluster, type Progress } from './fuzzer.js';
 

@@ -1,6 +1,6 @@
 import { createFileRegistry, fromBinary, type DescMethod, type DescService } from '@bufbuild/protobuf';
 import { FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt';
-import type { AnyEngineName } from '../../src/replica/engine.js';
+import type { AnyEngineName } from '../../src/replica/engine/engine.js';
 import { loadDescriptors } from '../../src/server/services/operator-services.js';
 
 /** Path of a method in an HTTP/2 request. */

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Clerk } from '../../src/index.js';
-import type { EngineName } from '../../src/replica/engine.js';
+import type { EngineName } from '../../src/replica/engine/engine.js';
 import { peerAddressOf } from '../../src/server/addresses.js';
 import { commandPath } from '../processes/command.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';

@@ -26,7 +26,7 @@ export const batchMutants: readonly Mutant[] = [
     name: 'acknowledged-batch-runs',
     rule: 'R9: a batch does not run after its record was dropped',
     engine: 'omnipaxos',
-    detectedBy: 'replica/batch-sessions',
+    detectedBy: 'replica/requests/batch-sessions',
     edits: [
       {
         file: 'state/sessions/sessions.js',
@@ -39,7 +39,7 @@ export const batchMutants: readonly Mutant[] = [
     name: 'batch-refused-for-a-while',
     rule: 'R9: the refusal of a batch holds for all later copies',
     engine: 'omnipaxos',
-    detectedBy: 'replica/batch-sessions',
+    detectedBy: 'replica/requests/batch-sessions',
     edits: [
       { file: 'state/sessions/sessions.js', find: "decision.refusal !== 'replies-full'", replace: 'true' },
     ],
@@ -48,14 +48,16 @@ export const batchMutants: readonly Mutant[] = [
     name: 'overtaken-batch-dropped',
     rule: 'R9: writes are proposed again if their batch is refused',
     engine: 'omnipaxos',
-    detectedBy: 'replica/batch-sessions',
-    edits: [{ file: 'replica/server-session.js', find: '!hasEnded && !isOvertaken', replace: '!hasEnded' }],
+    detectedBy: 'replica/requests/batch-sessions',
+    edits: [
+      { file: 'replica/requests/server-session.js', find: '!hasEnded && !isOvertaken', replace: '!hasEnded' },
+    ],
   },
   {
     name: 'fence-before-batch-session',
     rule: 'R23: the fence of the first write does not affect the others of its batch',
     engine: 'omnipaxos',
-    detectedBy: 'replica/batch-sessions',
+    detectedBy: 'replica/requests/batch-sessions',
     edits: [
       {
         file: 'state/writes/apply.js',
@@ -68,7 +70,7 @@ export const batchMutants: readonly Mutant[] = [
     name: 'batch-session-applied-early',
     rule: 'R14: a batch has a session only from state version 11 on',
     engine: 'omnipaxos',
-    detectedBy: 'replica/batch-sessions',
+    detectedBy: 'replica/requests/batch-sessions',
     edits: [{ file: 'state/writes/apply.js', find: '&& version.numbersBatches', replace: '' }],
   },
   {
@@ -81,7 +83,7 @@ export const batchMutants: readonly Mutant[] = [
     name: 'batch-session-in-identity',
     rule: 'R8: the copies of a named write are equal in any batch',
     engine: 'omnipaxos',
-    detectedBy: 'replica/batch-sessions',
+    detectedBy: 'replica/requests/batch-sessions',
     edits: [
       { file: 'state/writes/write-identity.js', find: 'reader.skip(commandTags.batchSession);', replace: '' },
     ],
@@ -124,7 +126,7 @@ export const batchMutants: readonly Mutant[] = [
     name: 'no-room-for-stamp',
     rule: 'Limits: a batch stays within its limit with its session',
     engine: 'omnipaxos',
-    detectedBy: 'replica/batch-sessions',
+    detectedBy: 'replica/requests/batch-sessions',
     edits: [{ file: 'replicated-log/proposals.js', find: '(isStamped ? stampLimitBytes : 0)', replace: '0' }],
   },
   {

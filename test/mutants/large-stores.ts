@@ -318,7 +318,7 @@ export const largeStoreMutants: readonly Mutant[] = [
     rule: 'R12: a replica without a state is no candidate',
     engine,
     detectedBy: 'sim/backlog',
-    edits: [{ file: 'replica/omnipaxos-engine.js', find: '=> hasState() &&', replace: '=>' }],
+    edits: [{ file: 'replica/engine/omnipaxos-engine.js', find: '=> hasState() &&', replace: '=>' }],
   },
   {
     name: 'watched-deletion-unlimited',

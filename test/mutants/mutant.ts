@@ -1,4 +1,4 @@
-import type { AnyEngineName } from '../../src/replica/engine.js';
+import type { AnyEngineName } from '../../src/replica/engine/engine.js';
 import type { groupScenarios } from '../sim/group-scenarios.js';
 import type { memberScenarios } from '../sim/member-scenarios.js';
 

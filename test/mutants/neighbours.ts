@@ -16,7 +16,7 @@ const ofRenewals = breaking(
   'sim/timing/pending-renewals',
 );
 const ofFloods = breaking('A renewal does not wait behind a flood of writes', 'sim/timing/flooded-leases');
-const ofExpiry = breaking('A lease that is not renewed expires, also under a flood', 'replica/lease-expiry');
+const ofExpiry = breaking('A lease that is not renewed expires, also under a flood', 'replica/leases/expiry');
 const ofWatches = breaking('The watches of a stream take turns', 'api/etcd/watch-turns');
 const ofOwners = breaking(
   'R8: no user ends the sessions or request ids of a user that holds fewer',
@@ -25,33 +25,33 @@ const ofOwners = breaking(
 
 /** Mutants of the rules by which one client cannot hurt the leases, watches and sessions of another. */
 export const neighbourMutants: readonly Mutant[] = [
-  ofRenewals('pending-renewal-ignored', 'replica/lease-expiry.js', 'pending.has(id)', 'false'),
+  ofRenewals('pending-renewal-ignored', 'replica/leases/expiry.js', 'pending.has(id)', 'false'),
   ofRenewals(
     'renewal-query-not-forwarded',
-    'replica/pending-renewals.js',
+    'replica/leases/pending-renewals.js',
     'body.forwardTo.includes(peer)',
     'false',
   ),
-  ofRenewals('renewal-pending-forever', 'replica/lease-renewals.js', 'this.#countPending(id, -1);', ''),
+  ofRenewals('renewal-pending-forever', 'replica/leases/renewals.js', 'this.#countPending(id, -1);', ''),
   ofRenewals(
     'renewal-acknowledged-early',
-    'replica/lease-renewals.js',
+    'replica/leases/renewals.js',
     '(await batch.renewed).has(id)',
     'true',
   ),
   ofFloods(
     'renewal-queued-with-writes',
-    'replica/frontend.js',
+    'replica/requests/frontend.js',
     '? this.queue.renewals',
     '? this.queue.writes',
   ),
   ofFloods(
     'flood-admitted-to-the-log',
-    'replica/request-queue.js',
+    'replica/queue/request-queue.js',
     'new Window(leastWritesCost, leader)',
     '{ limit: Infinity }',
   ),
-  ofExpiry('slow-probe-taken-for-outage', 'replica/lease-expiry.js', 'this.#leaseClock.onApplied();', ''),
+  ofExpiry('slow-probe-taken-for-outage', 'replica/leases/expiry.js', 'this.#leaseClock.onApplied();', ''),
   ofWatches('short-event-waits-for-history', 'api/etcd/watch.js', 'lightShare = 1 / 16', 'lightShare = 0'),
   ofWatches('watch-keeps-its-turn', 'api/etcd/watch-turns.js', 'this.#served.add(watch);', ''),
   ofOwners('session-open-to-all-users', 'state/sessions/owner.js', 'client === owner', 'true'),

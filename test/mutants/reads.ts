@@ -10,7 +10,7 @@ export const readMutants: readonly Mutant[] = [
     engine,
     edits: [
       {
-        file: 'replica/frontend.js',
+        file: 'replica/requests/frontend.js',
         find: 'await this.#log.readBarrier(signal);',
         replace: '',
       },
@@ -160,7 +160,7 @@ export const readMutants: readonly Mutant[] = [
             recorded: (command) => state.recordedResult(command),`,
       },
       {
-        file: 'replica/frontend.js',
+        file: 'replica/requests/frontend.js',
         find: 'return this.#log.propose(encodeWriteCommand(write, session), signal, outcomeWaitMs, undefined, caller);',
         replace: `const command = encodeWriteCommand(write, session);
         const recorded = this.#options.recorded(command);

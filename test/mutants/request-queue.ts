@@ -15,7 +15,9 @@ export const requestQueueMutants: readonly Mutant[] = [
     rule: 'Fairness: few ranges are scanned in one turn',
     engine,
     detectedBy: 'sim/timing/fair-turns',
-    edits: [{ file: 'replica/frontend.js', find: 'Math.max(keyCost, scanCost)', replace: 'keyCost' }],
+    edits: [
+      { file: 'replica/requests/frontend.js', find: 'Math.max(keyCost, scanCost)', replace: 'keyCost' },
+    ],
   },
   {
     name: 'write-rate-for-each-replica',

@@ -194,7 +194,7 @@ export const versionedStoreMutants: readonly Mutant[] = [
     rule: 'leases: a renewal that is in the log before an expiry wins',
     engine,
     // A simulation rarely shows it: a replica passes a read barrier just before it proposes an expiry.
-    detectedBy: 'replica/lease-expiry',
+    detectedBy: 'replica/leases/expiry',
     edits: [
       {
         file: 'state/mvcc/operation.js',
@@ -209,7 +209,7 @@ export const versionedStoreMutants: readonly Mutant[] = [
     engine,
     edits: [
       {
-        file: 'replica/lease-expiry.js',
+        file: 'replica/leases/expiry.js',
         find: `this.#forget(lease.id);
         const renewedMs = this.#leaseClock.now()`,
         replace: `const before = this.#deadlines.get(lease.id)?.renewedMs;

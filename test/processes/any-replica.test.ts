@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import type { AnyEngineName } from '../../src/replica/engine.js';
+import type { AnyEngineName } from '../../src/replica/engine/engine.js';
 import { partOf } from '../scenarios/report.js';
 import { freePorts } from '../support/free-ports.js';
 import { getOf, writeOf } from '../support/pipeline-stream.js';

@@ -17,7 +17,7 @@ import { PeerServiceService as peerService } from '../../gen/synod/peer/v1/peer.
 import { Clerk } from '../../src/client/clerk.js';
 import { encodeCommand } from '../../src/state/codec/command.js';
 import { defaultSessionParameters } from '../../src/state/limits.js';
-import type { EngineName } from '../../src/replica/engine.js';
+import type { EngineName } from '../../src/replica/engine/engine.js';
 import { incarnation, replicaId } from '../../src/replicated-log/ids.js';
 import { encodeBatch } from '../../src/replicated-log/wire.js';
 import type { RunningReplica } from '../../src/server/services/client-services.js';

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import type { StartReplicaOptions } from '../../src/index.js';
-import type { EngineName } from '../../src/replica/engine.js';
+import type { EngineName } from '../../src/replica/engine/engine.js';
 import { isExhaustive } from '../support/run-settings.js';
 
 const disk = process.env['SYNOD_DISK'] ?? 'none';

@@ -1,6 +1,6 @@
 import { crc32 } from 'node:zlib';
 import { expect } from 'chai';
-import type { EngineName } from '../../src/replica/engine.js';
+import type { EngineName } from '../../src/replica/engine/engine.js';
 import type { TransferChunk } from '../../src/replica/snapshots/transfer.js';
 import { NoSpaceError } from '../../src/storage/disk.js';
 import { variantsOfRun } from '../support/exhaustive.js';

@@ -3,7 +3,7 @@ import { AuthService, KVService, LeaseService } from '../../gen/etcdserverpb/rpc
 import { KVServiceService as keyValues } from '../../gen/synod/kv/v1/kv.js';
 import { ShardServiceService as shards } from '../../gen/synod/shard/v1/shard.js';
 import { Phase } from '../../gen/synod/shard/v1/state.js';
-import type { EngineName } from '../../src/replica/engine.js';
+import type { EngineName } from '../../src/replica/engine/engine.js';
 import type { Replica } from '../../src/replica/replica.js';
 import { mapCommand } from '../../src/replica/shards/local-group.js';
 import { CallError } from '../../src/rpc/call-error.js';

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import type { EngineName } from '../../src/replica/engine.js';
+import type { EngineName } from '../../src/replica/engine/engine.js';
 import { seed } from '../support/run-settings.js';
 import { SimulatedCluster, type SimulatedClusterOptions } from '../support/simulated-cluster.js';
 

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import type { Member } from '../../gen/etcdserverpb/rpc.js';
 import { ClusterApi } from '../../src/api/etcd/cluster.js';
 import { memberNumber } from '../../src/api/etcd/header.js';
-import type { EngineName } from '../../src/replica/engine.js';
+import type { EngineName } from '../../src/replica/engine/engine.js';
 import { changeDistanceSlots, isSettled } from '../../src/replicated-log/membership.js';
 import { CallError } from '../../src/rpc/call-error.js';
 import { Cancellation } from '../../src/runtime/cancellation.js';

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { ClusterApi } from '../../src/api/etcd/cluster.js';
 import { memberNumber } from '../../src/api/etcd/header.js';
-import type { EngineName } from '../../src/replica/engine.js';
+import type { EngineName } from '../../src/replica/engine/engine.js';
 import { defaultLogLimits } from '../../src/replica/snapshots/compactor.js';
 import { replicaId } from '../../src/replicated-log/ids.js';
 import { isSettled, latestEpoch } from '../../src/replicated-log/membership.js';

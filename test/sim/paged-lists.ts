@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { KVService } from '../../gen/etcdserverpb/rpc.js';
 import { ShardServiceService as shards } from '../../gen/synod/shard/v1/shard.js';
-import type { EngineName } from '../../src/replica/engine.js';
+import type { EngineName } from '../../src/replica/engine/engine.js';
 import { CallError } from '../../src/rpc/call-error.js';
 import { mapOf } from '../../src/state/shards/map-versions.js';
 import { puts, range, remove, txn } from '../api/etcd/etcd-client.js';

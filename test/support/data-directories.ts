@@ -8,7 +8,7 @@ import {
   type DirectoryOptions,
 } from '../../src/replica/directory/data-directory.js';
 import type { ExpectedIdentity } from '../../src/replica/directory/identity.js';
-import { paxosEngine, type PaxosEngine } from '../../src/replica/paxos-engine.js';
+import { paxosEngine, type PaxosEngine } from '../../src/replica/engine/paxos-engine.js';
 import { Replica } from '../../src/replica/replica.js';
 import type { ReplicaLink } from '../../src/replica/replica-options.js';
 import { incarnation, replicaId } from '../../src/replicated-log/ids.js';

@@ -1,6 +1,6 @@
 import type { BaseClerk } from '../../src/client/base-clerk.js';
 import { defaultSessionParameters } from '../../src/state/limits.js';
-import type { EngineName } from '../../src/replica/engine.js';
+import type { EngineName } from '../../src/replica/engine/engine.js';
 import type { Replica } from '../../src/replica/replica.js';
 import type { Clock } from '../../src/runtime/clock.js';
 import { VotingCluster } from '../../src/sim/clusters/voting-cluster.js';

@@ -1,7 +1,7 @@
 import { GroupServiceService as groupService } from '../../gen/synod/group/v1/group.js';
 import type { ConnectToGroup } from '../../src/api/shards/links.js';
 import type { Stub } from '../../src/api/table.js';
-import type { EngineName } from '../../src/replica/engine.js';
+import type { EngineName } from '../../src/replica/engine/engine.js';
 import type { Replica } from '../../src/replica/replica.js';
 import { isKeepalive } from '../../src/replicated-log/snapshot-chunks.js';
 import { CallError } from '../../src/rpc/call-error.js';

@@ -1,6 +1,6 @@
 import { ImportServiceService as service, type ApplyResponse } from '../../../gen/synod/admin/v1/admin.js';
-import { invalidArgument } from '../../replica/call-errors.js';
-import type { ServiceBackend } from '../../replica/service-backend.js';
+import { invalidArgument } from '../../replica/requests/call-errors.js';
+import type { ServiceBackend } from '../../replica/requests/service-backend.js';
 import { CallError } from '../../rpc/call-error.js';
 import { parseField } from '../../rpc/decoding.js';
 import { openRelays } from '../../state/import/changeover.js';

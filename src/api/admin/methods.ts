@@ -5,8 +5,8 @@ import {
 } from '../../../gen/synod/inspect/v1/inspect.js';
 import { MembersServiceService as members } from '../../../gen/synod/members/v1/members.js';
 import { SnapshotServiceService as snapshots } from '../../../gen/synod/snapshot/v1/snapshot.js';
-import { logCallError } from '../../replica/call-errors.js';
-import type { ServiceBackend } from '../../replica/service-backend.js';
+import { logCallError } from '../../replica/requests/call-errors.js';
+import type { ServiceBackend } from '../../replica/requests/service-backend.js';
 import { replicaId, type ReplicaId } from '../../replicated-log/ids.js';
 import { chunkToWire } from '../../replicated-log/wire.js';
 import { CallError } from '../../rpc/call-error.js';

@@ -1,4 +1,4 @@
-import { logCallError } from '../../replica/call-errors.js';
+import { logCallError } from '../../replica/requests/call-errors.js';
 import { LogError } from '../../replicated-log/errors.js';
 import { StoreRefused } from '../../state/reads/read-view.js';
 import { notUpgraded } from '../etcd/errors.js';

@@ -1,5 +1,5 @@
-import type { Origin } from '../../replica/origin.js';
-import type { Frontend, ServiceBackend } from '../../replica/service-backend.js';
+import type { Origin } from '../../replica/requests/origin.js';
+import type { Frontend, ServiceBackend } from '../../replica/requests/service-backend.js';
 import { groupKey, metadataOf, requestedCluster, requestIdKey } from '../../rpc/metadata.js';
 import { Cancellation } from '../../runtime/cancellation.js';
 import type { Session } from '../../state/operation.js';

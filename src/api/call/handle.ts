@@ -1,5 +1,5 @@
 import { rangeCost } from '../../replica/queue/cost.js';
-import type { Proposal } from '../../replica/service-backend.js';
+import type { Proposal } from '../../replica/requests/service-backend.js';
 import { CallError } from '../../rpc/call-error.js';
 import { isClosed } from '../../state/administration.js';
 import type { EncodedStoreOperation, EncodedWrite } from '../../state/codec/encoded-write.js';

@@ -1,5 +1,5 @@
 import type { RequestMetadata } from '../../grpc-server/call.js';
-import { invalidArgument } from '../../replica/call-errors.js';
+import { invalidArgument } from '../../replica/requests/call-errors.js';
 import { sessionKey } from '../../rpc/metadata.js';
 import { clientId, type Session } from '../../state/operation.js';
 

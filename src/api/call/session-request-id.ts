@@ -1,4 +1,4 @@
-import { invalidArgument } from '../../replica/call-errors.js';
+import { invalidArgument } from '../../replica/requests/call-errors.js';
 import { requestIdKey } from '../../rpc/metadata.js';
 import type { Session } from '../../state/operation.js';
 import type { Call } from './call.js';

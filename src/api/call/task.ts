@@ -1,4 +1,4 @@
-import { invalidArgument } from '../../replica/call-errors.js';
+import { invalidArgument } from '../../replica/requests/call-errors.js';
 import type { ListTurn } from '../../replica/queue/list-turn.js';
 import type { CallError } from '../../rpc/call-error.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';

@@ -6,7 +6,7 @@ import {
   type ResponseHeader,
 } from '../../../gen/etcdserverpb/rpc.js';
 import { permissionFromEtcd, permissionToEtcd } from '../../etcd-data/messages.js';
-import type { ServiceBackend } from '../../replica/service-backend.js';
+import type { ServiceBackend } from '../../replica/requests/service-backend.js';
 import { callerNamed } from '../../replicated-log/authors-wire.js';
 import type { CallError } from '../../rpc/call-error.js';
 import type { Login } from '../../state/administration.js';

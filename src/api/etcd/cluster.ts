@@ -8,7 +8,7 @@ import type {
 import { addressFromWire } from '../../replica/membership/handshake-wire.js';
 import type { MemberListing } from '../../replica/membership/handshake.js';
 import { membersRefused, type VoterChange } from '../../replica/membership/operations.js';
-import type { ServiceBackend } from '../../replica/service-backend.js';
+import type { ServiceBackend } from '../../replica/requests/service-backend.js';
 import type { VotersStatus } from '../../replica/status.js';
 import type { Caller } from '../../replicated-log/authors-wire.js';
 import { addressOfUrl, schemeOfUrl, sortedUrls, urlWith } from '../../replicated-log/peer-urls.js';

@@ -6,7 +6,7 @@ import {
   type RangeRequest,
   type TxnRequest,
 } from '../../../gen/etcdserverpb/rpc.js';
-import type { ServiceBackend } from '../../replica/service-backend.js';
+import type { ServiceBackend } from '../../replica/requests/service-backend.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import type { Clock } from '../../runtime/clock.js';
 import { ampleMemory } from '../../runtime/memory-plan.js';

@@ -5,7 +5,7 @@ import type {
   LeaseRevokeResponse,
   LeaseTimeToLiveRequest,
 } from '../../../gen/etcdserverpb/rpc.js';
-import type { ServiceBackend } from '../../replica/service-backend.js';
+import type { ServiceBackend } from '../../replica/requests/service-backend.js';
 import type { SendReply, StreamHandler } from '../../rpc/handlers.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import type { Clock } from '../../runtime/clock.js';

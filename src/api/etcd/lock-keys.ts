@@ -5,7 +5,7 @@ import {
   type RequestOp,
   type TxnRequest,
 } from '../../../gen/etcdserverpb/rpc.js';
-import type { Frontend } from '../../replica/service-backend.js';
+import type { Frontend } from '../../replica/requests/service-backend.js';
 import { fromBinaryString } from '../../runtime/bytes.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import { oneKey, type KeyRange } from '../../state/mvcc/key-range.js';

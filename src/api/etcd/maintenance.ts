@@ -16,7 +16,7 @@ import {
   type StatusResponse,
 } from '../../../gen/etcdserverpb/rpc.js';
 import { noCompaction, type KeysHash } from '../../etcd-data/messages.js';
-import type { ServiceBackend } from '../../replica/service-backend.js';
+import type { ServiceBackend } from '../../replica/requests/service-backend.js';
 import type { ReplicaStatus } from '../../replica/status.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import { Hasher } from '../../runtime/hash.js';

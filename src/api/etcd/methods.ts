@@ -5,7 +5,7 @@ import {
 } from '../../../gen/etcdserverpb/rpc.js';
 import { ElectionService as electionService } from '../../../gen/v3electionpb/v3election.js';
 import { LockService as lockService } from '../../../gen/v3lockpb/v3lock.js';
-import type { ServiceBackend } from '../../replica/service-backend.js';
+import type { ServiceBackend } from '../../replica/requests/service-backend.js';
 import { Cancellation } from '../../runtime/cancellation.js';
 import type { Clock } from '../../runtime/clock.js';
 import { ampleMemory } from '../../runtime/memory-plan.js';

@@ -2,8 +2,8 @@ import {
   ClusterService as clusterService,
   MaintenanceService as maintenanceService,
 } from '../../../gen/etcdserverpb/rpc.js';
-import { logCallError } from '../../replica/call-errors.js';
-import type { ServiceBackend } from '../../replica/service-backend.js';
+import { logCallError } from '../../replica/requests/call-errors.js';
+import type { ServiceBackend } from '../../replica/requests/service-backend.js';
 import type { Clock } from '../../runtime/clock.js';
 import { BackupTurns } from '../admin/backup-turns.js';
 import { barrier, frontendFor, rightsOf, type Call, type CalledReplica } from '../call/call.js';

@@ -1,6 +1,6 @@
 import { KVServiceService as definition, type PutRequest } from '../../../gen/synod/kv/v1/kv.js';
-import { invalidArgument } from '../../replica/call-errors.js';
-import type { ServiceBackend } from '../../replica/service-backend.js';
+import { invalidArgument } from '../../replica/requests/call-errors.js';
+import type { ServiceBackend } from '../../replica/requests/service-backend.js';
 import { parseField } from '../../rpc/decoding.js';
 import { encodeWrite } from '../../state/codec/encoded-write.js';
 import { readOperationFrame } from '../../state/codec/pipeline-wire.js';

@@ -13,7 +13,7 @@ import type {
 } from '../../state/pipeline-frame.js';
 import type { KeyValueRequest } from '../../state/codec/wire.js';
 import { CallError, toCallError } from '../../rpc/call-error.js';
-import { invalidArgument } from '../../replica/call-errors.js';
+import { invalidArgument } from '../../replica/requests/call-errors.js';
 import { deadlineExceeded, type SharedDeadline } from './deadlines.js';
 
 /** Maximum number of operations in flight on one stream. Each further operation is refused. */

@@ -1,6 +1,6 @@
 import type { Place } from '../../../gen/synod/shard/v1/state.js';
 import type { ChangeFollower } from '../../replica/change-follower.js';
-import type { ServiceBackend } from '../../replica/service-backend.js';
+import type { ServiceBackend } from '../../replica/requests/service-backend.js';
 import { notAcrossGroups } from '../../replica/shards/local-group.js';
 import { CallError } from '../../rpc/call-error.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';

@@ -4,8 +4,8 @@ import {
   type GroupRequest_Enrolment as Enrolment,
 } from '../../../gen/synod/group/v1/group.js';
 import { ShardResult, type Reclaim } from '../../../gen/synod/shard/v1/state.js';
-import { invalidArgument } from '../../replica/call-errors.js';
-import type { ServiceBackend } from '../../replica/service-backend.js';
+import { invalidArgument } from '../../replica/requests/call-errors.js';
+import type { ServiceBackend } from '../../replica/requests/service-backend.js';
 import { originNotRecorded, shardsRefused, type LocalGroup } from '../../replica/shards/local-group.js';
 import { CallError } from '../../rpc/call-error.js';
 import { parseField } from '../../rpc/decoding.js';

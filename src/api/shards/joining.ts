@@ -1,6 +1,6 @@
 import type { JoinRequest } from '../../../gen/synod/shard/v1/shard.js';
 import type { Group, Reclaim, Sharding, ShardMap } from '../../../gen/synod/shard/v1/state.js';
-import { invalidArgument } from '../../replica/call-errors.js';
+import { invalidArgument } from '../../replica/requests/call-errors.js';
 import { shardsRefused } from '../../replica/shards/local-group.js';
 import { CallError } from '../../rpc/call-error.js';
 import { describeCallError } from '../../rpc/describe-error.js';

@@ -11,7 +11,7 @@ import {
   type QueryResponse,
 } from '../../../gen/synod/shard/v1/shard.js';
 import type { MapChange, Sharding, ShardMap } from '../../../gen/synod/shard/v1/state.js';
-import { invalidArgument, wrongCluster } from '../../replica/call-errors.js';
+import { invalidArgument, wrongCluster } from '../../replica/requests/call-errors.js';
 import { mapCommand, shardsRefused } from '../../replica/shards/local-group.js';
 import { requestedCluster } from '../../rpc/metadata.js';
 import { fromBinaryString, toBinaryString } from '../../runtime/bytes.js';

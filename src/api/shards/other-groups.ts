@@ -1,7 +1,7 @@
 import { RangeRequest } from '../../../gen/etcdserverpb/rpc.js';
 import { GroupCall_Hold as Hold } from '../../../gen/synod/group/v1/group.js';
 import { KVServiceService } from '../../../gen/synod/kv/v1/kv.js';
-import type { ServiceBackend } from '../../replica/service-backend.js';
+import type { ServiceBackend } from '../../replica/requests/service-backend.js';
 import { CallError } from '../../rpc/call-error.js';
 import { sessionKey } from '../../rpc/metadata.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';

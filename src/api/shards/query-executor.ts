@@ -1,5 +1,5 @@
 import { Report, SpanResponse, Spans, UsagePart, type Level } from '../../../gen/synod/group/v1/group.js';
-import type { ServiceBackend } from '../../replica/service-backend.js';
+import type { ServiceBackend } from '../../replica/requests/service-backend.js';
 import { Coordinator } from '../../replica/shards/coordinator.js';
 import { LoadMeter } from '../../replica/shards/load-meter.js';
 import { Cancellation } from '../../runtime/cancellation.js';

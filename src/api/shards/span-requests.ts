@@ -2,7 +2,7 @@ import { RangeRequest } from '../../../gen/etcdserverpb/rpc.js';
 import { SpanResponse, type SpanRequest } from '../../../gen/synod/group/v1/group.js';
 import type { LeaseName } from '../../../gen/synod/shard/v1/state.js';
 import type { MessageInParts } from '../../grpc-server/call.js';
-import { invalidArgument } from '../../replica/call-errors.js';
+import { invalidArgument } from '../../replica/requests/call-errors.js';
 import type { ListTurn } from '../../replica/queue/list-turn.js';
 import type { LocalGroup } from '../../replica/shards/local-group.js';
 import { parseField } from '../../rpc/decoding.js';

@@ -1,6 +1,6 @@
 import { TrailServiceService as service } from '../../../gen/synod/trail/v1/trail.js';
-import { invalidArgument } from '../../replica/call-errors.js';
-import type { ServiceBackend } from '../../replica/service-backend.js';
+import { invalidArgument } from '../../replica/requests/call-errors.js';
+import type { ServiceBackend } from '../../replica/requests/service-backend.js';
 import { toBinaryString } from '../../runtime/bytes.js';
 import { isClosed } from '../../state/administration.js';
 import { oneKey, withPrefix } from '../../state/mvcc/key-range.js';

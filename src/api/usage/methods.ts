@@ -1,6 +1,6 @@
 import type { UsageQuery } from '../../../gen/synod/group/v1/group.js';
 import { UsageServiceService as service, type SpaceRequest } from '../../../gen/synod/usage/v1/usage.js';
-import type { ServiceBackend } from '../../replica/service-backend.js';
+import type { ServiceBackend } from '../../replica/requests/service-backend.js';
 import { toBinaryString } from '../../runtime/bytes.js';
 import { withPrefix } from '../../state/mvcc/key-range.js';
 import { spanOf } from '../../state/shards/spans.js';

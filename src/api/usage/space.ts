@@ -1,6 +1,6 @@
 import { UsagePart, type UsageQuery } from '../../../gen/synod/group/v1/group.js';
 import type { KeySpace, SpaceResponse } from '../../../gen/synod/usage/v1/usage.js';
-import type { ServiceBackend } from '../../replica/service-backend.js';
+import type { ServiceBackend } from '../../replica/requests/service-backend.js';
 import type { LocalGroup } from '../../replica/shards/local-group.js';
 import { fromBinaryString, toBinaryString } from '../../runtime/bytes.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';

@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
 import { randomBytes } from 'node:crypto';
-import type { AnyEngineName, EngineName } from '../../replica/engine.js';
+import type { AnyEngineName, EngineName } from '../../replica/engine/engine.js';
 import type { ClientCredentials } from '../../rpc/client-channel.js';
 import { peerPortOffset } from '../../server/addresses.js';
 import { defaultEngine } from '../../bootstrap/defaults.js';

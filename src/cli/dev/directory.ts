@@ -5,7 +5,7 @@ import { DirectoryInUse, lockDirectory, type DirectoryLock } from '../../nodejs/
 import { directoryContent, openDirectory, UnusableDirectory } from '../../nodejs/directory.js';
 import { fileMode } from '../../nodejs/disk.js';
 import { incompleteRestore, restoreMarker } from '../../replica/directory/identity.js';
-import type { EngineName } from '../../replica/engine.js';
+import type { EngineName } from '../../replica/engine/engine.js';
 import { describeSystemError } from '../../runtime/errors.js';
 import { defaultEngine } from '../../bootstrap/defaults.js';
 import { decodeText } from '../../runtime/text.js';

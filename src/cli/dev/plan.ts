@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import type { EngineName } from '../../replica/engine.js';
+import type { EngineName } from '../../replica/engine/engine.js';
 import type { ClientCredentials } from '../../rpc/client-channel.js';
 import { peerAddressOf } from '../../server/addresses.js';
 import { majorityOf } from '../../bootstrap/members.js';

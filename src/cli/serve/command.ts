@@ -1,4 +1,4 @@
-import type { AnyEngineName, EngineName } from '../../replica/engine.js';
+import type { AnyEngineName, EngineName } from '../../replica/engine/engine.js';
 import { formatAddress, isWildcard, parseAddress, type Address } from '../../rpc/address.js';
 import { clientAddressOf, peerAddressOf, reachableAddress } from '../../server/addresses.js';
 import {

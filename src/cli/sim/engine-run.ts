@@ -1,4 +1,4 @@
-import type { AnyEngineName } from '../../replica/engine.js';
+import type { AnyEngineName } from '../../replica/engine/engine.js';
 import { addSeed, emptyTotals, mergeTotals, type Totals } from '../../sim/totals.js';
 import { formatLongDuration } from '../format.js';
 import { Progress, type Terminal } from '../terminal.js';

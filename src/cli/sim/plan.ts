@@ -1,5 +1,5 @@
 import { availableParallelism } from 'node:os';
-import type { AnyEngineName } from '../../replica/engine.js';
+import type { AnyEngineName } from '../../replica/engine/engine.js';
 import { drawPlan } from '../../sim/plan.js';
 import { simulatedEngines } from '../../sim/seed-result.js';
 import { requireWritable } from '../check/plan.js';

@@ -1,7 +1,7 @@
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { makeDirectories } from '../../nodejs/directory.js';
-import type { EngineName } from '../../replica/engine.js';
+import type { EngineName } from '../../replica/engine/engine.js';
 import { describeSystemError } from '../../runtime/errors.js';
 import type { Moment } from '../../backup/archive/archive.js';
 import { planRestore, type PlannedRestore, type RestoredMembers } from '../../backup/archive/restores.js';

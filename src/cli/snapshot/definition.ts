@@ -1,5 +1,5 @@
 import { Argument, Option } from 'commander';
-import type { EngineName } from '../../replica/engine.js';
+import type { EngineName } from '../../replica/engine/engine.js';
 import { defaultEngine, defaultRevisionBump } from '../../bootstrap/defaults.js';
 import { historyOption, parseRevision } from '../archive/definition.js';
 import { parseTime } from '../archive/time.js';

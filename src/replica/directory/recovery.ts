@@ -10,7 +10,7 @@ import { readState } from '../../state/snapshot/rest.js';
 import { NoSpaceError } from '../../storage/disk.js';
 import type { StateFile } from '../../storage/state-files.js';
 import { StorageDamage, StorageFailure } from '../../storage/errors.js';
-import type { Engine, EngineFactory, RecoveredEngine } from '../engine.js';
+import type { Engine, EngineFactory, RecoveredEngine } from '../engine/engine.js';
 import { defaultStateMemoryBytes, IncomingState } from '../state-file/incoming.js';
 import type { DataDirectory } from './data-directory.js';
 

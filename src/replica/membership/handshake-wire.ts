@@ -10,7 +10,7 @@ import type { Member } from '../../replicated-log/peer-registry.js';
 import { headerFromWire, headerToWire, optionalSlot } from '../../replicated-log/wire.js';
 import { formatAddress, parseAddress } from '../../rpc/address.js';
 import type { Codec } from '../../rpc/peer-method.js';
-import { leaseReportFromWire, leaseReportToWire } from '../lease-wire.js';
+import { leaseReportFromWire, leaseReportToWire } from '../leases/wire.js';
 import { requestLimitsProblem } from '../../state/limits.js';
 import type { Hello, LimitsProposal, MemberListing } from './handshake.js';
 

@@ -11,7 +11,7 @@ import { Cancellation } from '../../runtime/cancellation.js';
 import type { Clock } from '../../runtime/clock.js';
 import { errorMessage } from '../../runtime/errors.js';
 import { Listeners } from '../../runtime/events.js';
-import type { LeaseReport } from '../lease-ages.js';
+import type { LeaseReport } from '../leases/ages.js';
 
 /** Configuration that must be equal on all replicas of a cluster (R11). */
 export interface ClusterIdentity {

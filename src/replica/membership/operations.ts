@@ -16,7 +16,7 @@ import { memberCommandProblem } from '../../replicated-log/membership-check.js';
 import type { Member } from '../../replicated-log/peer-registry.js';
 import { CallError } from '../../rpc/call-error.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
-import { invalidArgument, logCallError, wrongCluster } from '../call-errors.js';
+import { invalidArgument, logCallError, wrongCluster } from '../requests/call-errors.js';
 import { Completion, type CompletionOptions } from './completion.js';
 import type { ClusterIdentity } from './handshake.js';
 import { missingReservation, reservedId } from './reservations.js';

@@ -33,7 +33,7 @@ import { isVacant, rootGroup } from '../../state/shards/map.js';
 import { PieceReader, type NextPiece } from '../../state/shards/pieces.js';
 import { neededBytesOf, spareBytesOf } from '../../state/shards/room.js';
 import type { SavedKeys } from '../../state/snapshot/saved-keys.js';
-import { invalidArgument, logCallError } from '../call-errors.js';
+import { invalidArgument, logCallError } from '../requests/call-errors.js';
 import type { FollowChanges } from '../change-follower.js';
 import type { ReplicaSettings } from '../replica-options.js';
 import { RequestSampler } from './request-sampler.js';

@@ -7,7 +7,7 @@ import type { Logger } from '../../runtime/logger.js';
 import { TableDamage } from '../../runtime/table.js';
 import type { DataDirectory } from '../directory/data-directory.js';
 import { stateFileDamage } from '../directory/recovery.js';
-import type { DivergenceDetector } from '../divergence.js';
+import type { DivergenceDetector } from '../health/divergence.js';
 import type { Hello } from '../membership/handshake.js';
 import { defaultStateMemoryBytes } from '../state-file/incoming.js';
 import { StateKeeper, type CommitObserver } from '../state-file/keeper.js';

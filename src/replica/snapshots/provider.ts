@@ -14,7 +14,7 @@ import { CallError } from '../../rpc/call-error.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import type { Clock } from '../../runtime/clock.js';
 import { errorMessage } from '../../runtime/errors.js';
-import type { ProposableLog } from '../frontend.js';
+import type { ProposableLog } from '../requests/frontend.js';
 import type { Backlog } from './backlog.js';
 import type { RowChunks } from './row-chunks.js';
 import type { PullRequest, TransferChunk } from './transfer.js';

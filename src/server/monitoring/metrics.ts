@@ -1,7 +1,7 @@
 import { getHeapStatistics } from 'node:v8';
 import { heapLimitBytes } from '../../nodejs/memory.js';
 import { AggregatorRegistry } from 'prom-client';
-import type { Space } from '../../replica/service-backend.js';
+import type { Space } from '../../replica/requests/service-backend.js';
 import type { PeerStatus, ReplicaStatus } from '../../replica/status.js';
 import { expiriesOf } from '../../tls/credentials.js';
 import type { Backups } from '../../backup/schedule.js';

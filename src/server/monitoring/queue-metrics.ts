@@ -1,5 +1,5 @@
 import type { LaneCounts } from '../../replica/queue/lane.js';
-import type { RequestQueue } from '../../replica/request-queue.js';
+import type { RequestQueue } from '../../replica/queue/request-queue.js';
 import { counter, gauge, type Family, type Labels } from './families.js';
 import { prefixLabel } from './quota-metrics.js';
 

@@ -1,6 +1,6 @@
 import { GroupServiceService as groupService } from '../../../gen/synod/group/v1/group.js';
 import { itemAt } from '../../check/linearizable/arrays.js';
-import type { EngineName } from '../../replica/engine.js';
+import type { EngineName } from '../../replica/engine/engine.js';
 import type { Replica } from '../../replica/replica.js';
 import { ApiTransport } from '../clusters/api-transport.js';
 import { VotingCluster } from '../clusters/voting-cluster.js';

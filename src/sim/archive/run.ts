@@ -3,7 +3,7 @@
  * restores are compared with a model. After the last fault, the latest write must become restorable.
  */
 
-import type { EngineName } from '../../replica/engine.js';
+import type { EngineName } from '../../replica/engine/engine.js';
 import type { Simulation } from '../core/simulation.js';
 import type { Plan } from '../plan.js';
 import { ArchivedCluster } from './cluster.js';

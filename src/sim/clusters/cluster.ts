@@ -1,6 +1,6 @@
 import type { StoreViolation } from '../../check/versioned/violation.js';
 import type { BaseClerk } from '../../client/base-clerk.js';
-import type { AnyEngineName } from '../../replica/engine.js';
+import type { AnyEngineName } from '../../replica/engine/engine.js';
 import type { Machine } from '../core/machine.js';
 import type { SimulatedProcess } from '../core/process.js';
 import type { StoreChanges } from '../monitors/store-changes.js';

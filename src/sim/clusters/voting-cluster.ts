@@ -3,7 +3,7 @@ import { inOneCluster } from '../../client/cluster-binding.js';
 import { RoundRobinSelector } from '../../client/round-robin-selector.js';
 import { stateVersions } from '../../state/versions.js';
 import { openDataDirectory, type DataDirectory } from '../../replica/directory/data-directory.js';
-import type { EngineName } from '../../replica/engine.js';
+import type { EngineName } from '../../replica/engine/engine.js';
 import { RemovedFromCluster } from '../../replica/membership/admission.js';
 import type { Replica } from '../../replica/replica.js';
 import type { ReplicaSettings } from '../../replica/replica-options.js';

@@ -1,5 +1,5 @@
 import type { ConnectToGroup } from '../../api/shards/links.js';
-import type { EngineName } from '../../replica/engine.js';
+import type { EngineName } from '../../replica/engine/engine.js';
 import type { Replica } from '../../replica/replica.js';
 import type { ReadPath, ReplicaSettings } from '../../replica/replica-options.js';
 import type { ApplyObserver } from '../../state/machine.js';

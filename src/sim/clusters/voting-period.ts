@@ -1,4 +1,4 @@
-import type { EngineName } from '../../replica/engine.js';
+import type { EngineName } from '../../replica/engine/engine.js';
 import type { Replica } from '../../replica/replica.js';
 import type { ReplicaId } from '../../replicated-log/ids.js';
 import type { Member } from '../../replicated-log/peer-registry.js';

@@ -1,4 +1,4 @@
-import type { AnyEngineName } from '../../replica/engine.js';
+import type { AnyEngineName } from '../../replica/engine/engine.js';
 import type { Random } from '../../runtime/random.js';
 import type { CrashKind } from '../core/machine.js';
 import {

@@ -13,7 +13,7 @@ import type { StoreViolation } from '../../check/versioned/violation.js';
 import { BaseClerk } from '../../client/base-clerk.js';
 import { inOneCluster } from '../../client/cluster-binding.js';
 import { RoundRobinSelector } from '../../client/round-robin-selector.js';
-import type { EngineName } from '../../replica/engine.js';
+import type { EngineName } from '../../replica/engine/engine.js';
 import { Cancellation } from '../../runtime/cancellation.js';
 import { decodeCommand } from '../../state/codec/command.js';
 import { ApiTransport, type ClientEnds } from '../clusters/api-transport.js';

@@ -5,7 +5,7 @@ import { taskRunner } from '../../../src/api/call/pipeline.js';
 import type { Task } from '../../../src/api/call/task.js';
 import { KeyValueApi } from '../../../src/api/etcd/kv.js';
 import type { EncodedReply } from '../../../src/api/etcd/range-encoding.js';
-import { RequestQueue } from '../../../src/replica/request-queue.js';
+import { RequestQueue } from '../../../src/replica/queue/request-queue.js';
 import { replicaId } from '../../../src/replicated-log/ids.js';
 import { Cancellation } from '../../../src/runtime/cancellation.js';
 import { seededRandom } from '../../../src/runtime/random.js';

@@ -1,6 +1,6 @@
 import { defaultSessionParameters } from '../../../src/state/limits.js';
 import type { DataDirectory } from '../../../src/replica/directory/data-directory.js';
-import { omnipaxosEngine, type OmnipaxosEngine } from '../../../src/replica/omnipaxos-engine.js';
+import { omnipaxosEngine, type OmnipaxosEngine } from '../../../src/replica/engine/omnipaxos-engine.js';
 import { Replica } from '../../../src/replica/replica.js';
 import { replicaId } from '../../../src/replicated-log/ids.js';
 import { silentLogger } from '../../../src/runtime/logger.js';

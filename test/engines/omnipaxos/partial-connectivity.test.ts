@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { encodeCommand } from '../../../src/state/codec/command.js';
-import type { OmnipaxosEngine } from '../../../src/replica/omnipaxos-engine.js';
+import type { OmnipaxosEngine } from '../../../src/replica/engine/omnipaxos-engine.js';
 import { compareBallots, formatBallot, type Ballot } from '../../../src/replicated-log/ballot.js';
 import { majorityOf } from '../../../src/replicated-log/ids.js';
 import { seedsOfRun } from '../../support/exhaustive.js';

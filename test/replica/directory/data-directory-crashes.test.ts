@@ -3,7 +3,7 @@ import { defaultSessionParameters } from '../../../src/state/limits.js';
 import { KeyValueStateMachine } from '../../../src/state/machine.js';
 import { DirectoryMismatch } from '../../../src/replica/directory/identity.js';
 import { recoverReplica } from '../../../src/replica/directory/recovery.js';
-import { paxosEngine } from '../../../src/replica/paxos-engine.js';
+import { paxosEngine } from '../../../src/replica/engine/paxos-engine.js';
 import { silentLogger } from '../../../src/runtime/logger.js';
 import type { SimulatedDisk } from '../../../src/sim/disk/disk.js';
 import { readChecksummedFile } from '../../../src/storage/checksummed-file.js';

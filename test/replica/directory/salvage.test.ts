@@ -1,6 +1,6 @@
 import { expect } from 'chai';
-import { omnipaxosEngine } from '../../../src/replica/omnipaxos-engine.js';
-import { paxosEngine } from '../../../src/replica/paxos-engine.js';
+import { omnipaxosEngine } from '../../../src/replica/engine/omnipaxos-engine.js';
+import { paxosEngine } from '../../../src/replica/engine/paxos-engine.js';
 import type { DataDirectory } from '../../../src/replica/directory/data-directory.js';
 import { DirectoryMismatch } from '../../../src/replica/directory/identity.js';
 import { QuarantineMarker } from '../../../src/replica/directory/quarantine.js';

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { HelloRequest } from '../../../gen/synod/peer/v1/peer.js';
-import { reportLimitAges } from '../../../src/replica/lease-ages.js';
+import { reportLimitAges } from '../../../src/replica/leases/ages.js';
 import { defaultSessionParameters } from '../../../src/state/limits.js';
 import type { Hello } from '../../../src/replica/membership/handshake.js';
 import { helloCodec } from '../../../src/replica/membership/handshake-wire.js';

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { KeyValueFrontend } from '../../../src/replica/frontend.js';
+import { KeyValueFrontend } from '../../../src/replica/requests/frontend.js';
 import { lateMs } from '../../../src/replica/queue/rejections.js';
 import { Cancellation } from '../../../src/runtime/cancellation.js';
 import { seededRandom } from '../../../src/runtime/random.js';

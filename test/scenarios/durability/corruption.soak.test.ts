@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import type { RecoveredEngine } from '../../../src/replica/engine.js';
+import type { RecoveredEngine } from '../../../src/replica/engine/engine.js';
 import { isExhaustive } from '../../support/run-settings.js';
 import type { Scenario } from '../report.js';
 import { Campaign } from './corruption/campaign.js';

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { EngineName } from '../../../src/replica/engine.js';
+import type { EngineName } from '../../../src/replica/engine/engine.js';
 import type { Random } from '../../../src/runtime/random.js';
 import { shuffled } from '../random-choices.js';
 import type { Scenario } from '../report.js';

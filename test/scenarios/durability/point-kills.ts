@@ -1,4 +1,4 @@
-import type { EngineName } from '../../../src/replica/engine.js';
+import type { EngineName } from '../../../src/replica/engine/engine.js';
 import {
   electionPoints,
   paxosPoints,

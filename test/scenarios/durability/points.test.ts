@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import type { EngineName } from '../../../src/replica/engine.js';
+import type { EngineName } from '../../../src/replica/engine/engine.js';
 import type { Random } from '../../../src/runtime/random.js';
 import { isExhaustive } from '../../support/run-settings.js';
 import { shuffled } from '../random-choices.js';

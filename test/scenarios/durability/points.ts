@@ -1,4 +1,4 @@
-import type { EngineName } from '../../../src/replica/engine.js';
+import type { EngineName } from '../../../src/replica/engine/engine.js';
 
 /** Points of both engines that every write or read passes. */
 export const requestPoints = [

@@ -2,7 +2,7 @@ import { mkdirSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { EngineName } from '../../../src/replica/engine.js';
+import type { EngineName } from '../../../src/replica/engine/engine.js';
 import { peerAddressOf } from '../../../src/server/addresses.js';
 import { freePorts } from '../../support/free-ports.js';
 import { hangLimitMs } from '../../support/run-settings.js';

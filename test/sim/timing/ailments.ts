@@ -1,5 +1,5 @@
 import { KVService } from '../../../gen/etcdserverpb/rpc.js';
-import type { OmnipaxosEngine } from '../../../src/replica/omnipaxos-engine.js';
+import type { OmnipaxosEngine } from '../../../src/replica/engine/omnipaxos-engine.js';
 import { formatBallot } from '../../../src/replicated-log/ballot.js';
 import { changeDistanceSlots } from '../../../src/replicated-log/membership.js';
 import { put, range } from '../../api/etcd/etcd-client.js';

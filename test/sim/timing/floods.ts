@@ -1,6 +1,6 @@
 import { KVService, LeaseService, PutRequest, RangeRequest } from '../../../gen/etcdserverpb/rpc.js';
 import type { MethodTable } from '../../../src/api/table.js';
-import type { EngineName } from '../../../src/replica/engine.js';
+import type { EngineName } from '../../../src/replica/engine/engine.js';
 import { SimulatedCluster } from '../../support/simulated-cluster.js';
 import { contextOf, etcdApiOf, textOf } from './etcd-api.js';
 import { evenDisks } from './writers.js';

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { KVService } from '../../../gen/etcdserverpb/rpc.js';
-import type { EngineName } from '../../../src/replica/engine.js';
+import type { EngineName } from '../../../src/replica/engine/engine.js';
 import { put } from '../../api/etcd/etcd-client.js';
 import { variantsOfRun } from '../../support/exhaustive.js';
 import { seed } from '../../support/run-settings.js';

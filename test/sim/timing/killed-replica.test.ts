@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { defaultSessionParameters } from '../../../src/state/limits.js';
-import type { EngineName } from '../../../src/replica/engine.js';
+import type { EngineName } from '../../../src/replica/engine/engine.js';
 import { defaultElectionTimeoutMs } from '../../../src/bootstrap/defaults.js';
 import { PrimaryBackupCluster } from '../../../src/sim/clusters/primary-backup-cluster.js';
 import { Simulation } from '../../../src/sim/core/simulation.js';

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import type { EngineName } from '../../../src/replica/engine.js';
+import type { EngineName } from '../../../src/replica/engine/engine.js';
 import { RoundRobinSelector } from '../../../src/client/round-robin-selector.js';
 import { newStoreClient } from '../../../src/sim/store-client.js';
 import { Cancellation } from '../../../src/runtime/cancellation.js';

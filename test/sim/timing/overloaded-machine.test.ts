@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import type { ServingStatus } from '../../../src/api/admin/health.js';
-import type { EngineName } from '../../../src/replica/engine.js';
+import type { EngineName } from '../../../src/replica/engine/engine.js';
 import { seededRandom } from '../../../src/runtime/random.js';
 import { watchHealth } from '../../../src/server/services/health.js';
 import { seedsOfRun } from '../../support/exhaustive.js';

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import type { Message } from '../../../src/engines/omnipaxos/messages.js';
-import type { OmnipaxosEngine } from '../../../src/replica/omnipaxos-engine.js';
+import type { OmnipaxosEngine } from '../../../src/replica/engine/omnipaxos-engine.js';
 import { replicaId } from '../../../src/replicated-log/ids.js';
 import { seed } from '../../support/run-settings.js';
 import type { SimulatedCluster } from '../../support/simulated-cluster.js';

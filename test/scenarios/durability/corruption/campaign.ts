@@ -1,5 +1,5 @@
 import { identityFile } from '../../../../src/replica/directory/identity.js';
-import type { RecoveredEngine } from '../../../../src/replica/engine.js';
+import type { RecoveredEngine } from '../../../../src/replica/engine/engine.js';
 import { sectorBytes } from '../../../../src/storage/bytes.js';
 import { StorageDamage } from '../../../../src/storage/errors.js';
 import { frameHeaderBytes } from '../../../../src/storage/wal/frame.js';

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { encodeCommand } from '../../../../src/state/codec/command.js';
-import type { EngineName, RecoveredEngine } from '../../../../src/replica/engine.js';
+import type { EngineName, RecoveredEngine } from '../../../../src/replica/engine/engine.js';
 import type { ReplicaId, Slot } from '../../../../src/replicated-log/ids.js';
 import { encodeBatch } from '../../../../src/replicated-log/wire.js';
 import { seededRandom, type Random } from '../../../../src/runtime/random.js';

@@ -1,8 +1,8 @@
 import { defaultSessionParameters } from '../../../../src/state/limits.js';
 import type { ExpectedIdentity } from '../../../../src/replica/directory/identity.js';
-import type { EngineName } from '../../../../src/replica/engine.js';
-import type { OmnipaxosEngine } from '../../../../src/replica/omnipaxos-engine.js';
-import type { PaxosEngine } from '../../../../src/replica/paxos-engine.js';
+import type { EngineName } from '../../../../src/replica/engine/engine.js';
+import type { OmnipaxosEngine } from '../../../../src/replica/engine/omnipaxos-engine.js';
+import type { PaxosEngine } from '../../../../src/replica/engine/paxos-engine.js';
 import type { Replica } from '../../../../src/replica/replica.js';
 import type { LogLimits } from '../../../../src/replica/snapshots/compactor.js';
 import { replicaId, type ReplicaId } from '../../../../src/replicated-log/ids.js';

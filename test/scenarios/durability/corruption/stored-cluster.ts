@@ -1,4 +1,4 @@
-import type { EngineName } from '../../../../src/replica/engine.js';
+import type { EngineName } from '../../../../src/replica/engine/engine.js';
 import type { ReplicaId, Slot } from '../../../../src/replicated-log/ids.js';
 import type { Image } from './image-disk.js';
 

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import type { RecoveredOmnipaxos } from '../../../../../src/engines/omnipaxos/recovery.js';
-import { omnipaxosEngine } from '../../../../../src/replica/omnipaxos-engine.js';
+import { omnipaxosEngine } from '../../../../../src/replica/engine/omnipaxos-engine.js';
 import { compareBallots } from '../../../../../src/replicated-log/ballot.js';
 import type { ReplicaId, Slot } from '../../../../../src/replicated-log/ids.js';
 import { DirectoryBuilder, type IntactDirectory } from '../intact-directory.js';

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import type { PaxosPeer } from '../../../../../src/engines/paxos/peer.js';
 import type { RecoveredPaxos } from '../../../../../src/engines/paxos/recovery.js';
-import { paxosEngine } from '../../../../../src/replica/paxos-engine.js';
+import { paxosEngine } from '../../../../../src/replica/engine/paxos-engine.js';
 import type { Ballot } from '../../../../../src/replicated-log/ballot.js';
 import type { Envelope } from '../../../../../src/replicated-log/header.js';
 import type { ReplicaId, Slot } from '../../../../../src/replicated-log/ids.js';

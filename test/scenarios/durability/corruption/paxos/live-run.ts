@@ -1,5 +1,5 @@
 import type { PaxosPeer } from '../../../../../src/engines/paxos/peer.js';
-import type { PaxosEngine } from '../../../../../src/replica/paxos-engine.js';
+import type { PaxosEngine } from '../../../../../src/replica/engine/paxos-engine.js';
 import type { Replica } from '../../../../../src/replica/replica.js';
 import type { Ballot } from '../../../../../src/replicated-log/ballot.js';
 import type { Envelope } from '../../../../../src/replicated-log/header.js';

@@ -1,0 +1,128 @@
+import type { Caller } from '../../replicated-log/authors-wire.js';
+import type { CancelSignal } from '../../runtime/cancellation.js';
+import type { Listeners } from '../../runtime/events.js';
+import type { MemoryPlan } from '../../runtime/memory-plan.js';
+import type { Administration, Login } from '../../state/administration.js';
+import type { EncodedStoreOperation, EncodedWrite } from '../../state/codec/encoded-write.js';
+import type { ImportStep } from '../../state/import/steps.js';
+import type { RequestLimits } from '../../state/limits.js';
+import type { LeaseId } from '../../state/mvcc/version.js';
+import type {
+  GetOperation,
+  Result,
+  Session,
+  SessionOperation,
+  SessionRequest,
+} from '../../state/operation.js';
+import type { ClusterLimits, SetAlarm } from '../../state/quotas/quota.js';
+import type { ReadView } from '../../state/reads/read-view.js';
+import type { StateView } from '../../state/snapshot/writer.js';
+import type { Membership } from '../../replicated-log/membership.js';
+import type { Trail } from '../../trail/trail.js';
+import type { Handover } from '../engine/handover.js';
+import type { HelloProtocol } from '../membership/handshake.js';
+import type { MemberOperations } from '../membership/operations.js';
+import type { Origin } from './origin.js';
+import type { RequestQueue } from '../queue/request-queue.js';
+import type { LocalGroup } from '../shards/local-group.js';
+import type { TransferChunk } from '../snapshots/transfer.js';
+import type { ReplicaStatus } from '../status.js';
+
+export interface BackendIdentity {
+  readonly clusterId: string;
+  /** That of group 1, in a cluster with shards. */
+  readonly rootClusterId?: string | undefined;
+  readonly replica: number;
+  /** Round of the leader's ballot; 1 without a leader. */
+  readonly round: number;
+}
+
+/** What limits the growth of the state, as far as one replica knows. */
+export interface Space {
+  /** Undefined if the state version, or the engine, has none. */
+  readonly limits: ClusterLimits | undefined;
+  readonly members: readonly number[];
+  /** The members whose disks are full. */
+  readonly fullDisks: readonly number[];
+}
+
+/** What a client asks the log to agree on. */
+export type Proposal =
+  /** With a session or a request id, a write is applied at most once. Without either, it is applied at most once for each attempt. */
+  | {
+      readonly kind: 'write';
+      readonly write: EncodedWrite | EncodedStoreOperation;
+      readonly session: Session | undefined;
+      readonly requestId: string | undefined;
+      /** What `write` encodes, for the estimate of its cost. Absent for a text. */
+      readonly operation?: SessionOperation | undefined;
+      readonly caller?: Caller | undefined;
+    }
+  /** `fence` is that of the state against which the client was checked (R23). */
+  | { readonly kind: 'renew-lease'; readonly id: LeaseId; readonly fence: number }
+  | ((SetAlarm | ImportStep) & { readonly caller?: Caller | undefined })
+  | Login
+  | SessionRequest;
+
+/** Executes the requests of clients. All methods reject with `CallError`. */
+export interface Frontend {
+  /** Resolves with the result of the command once this replica has applied it. */
+  propose(proposal: Proposal, origin: Origin): Promise<Result>;
+  /**
+   * Resolves when the local store contains every write that was acknowledged before, or at once for a serializable read.
+   * @param scanCost the cost of what the caller will read in the same turn, if that is more than single keys
+   */
+  read(isSerializable: boolean, origin: Origin, scanCost?: number): Promise<ReadView>;
+  /** Reads a text of `KVService`, which every engine and state version has, also through the log. */
+  get(operation: GetOperation, origin: Origin): Promise<Result>;
+}
+
+/** The part of a replica that the API uses, for every engine. */
+export interface ServiceBackend {
+  readonly frontend: Frontend;
+  readonly queue: RequestQueue;
+  /** Absent if the engine takes no account of its heap. */
+  readonly memoryPlan?: MemoryPlan;
+  /** The state in chunks; includes every write that completed before this call. @throws LogError */
+  save(signal: CancelSignal): AsyncIterable<TransferChunk>;
+  /** As `save`, for other formats. This and the next six are absent if the engine has no etcd API. */
+  stateToSave?(signal: CancelSignal): Promise<StateView>;
+  /** As `stateToSave`, but possibly without acknowledged writes, which it logs. Undefined if the replica has no usable state. */
+  localStateToSave?(): StateView | undefined;
+  readonly stateFile?: { defragment(): Promise<void> } | undefined;
+  readonly group?: LocalGroup;
+  readonly trail?: Trail | undefined;
+  readonly loggedIn?: Listeners<[Login]>;
+  readonly handover?: Pick<Handover, 'moveTo'>;
+  readonly helloProtocol?: Pick<HelloProtocol, 'lastHello' | 'exchanged'>;
+  /** Cheap, unlike `status`. */
+  readonly identity: BackendIdentity;
+  /** The local state, which can be behind that of the cluster. */
+  view(): ReadView;
+  /** That of `view()`, which every call needs. */
+  readonly administration: Administration;
+  /** False while a new member, or one that has lost its state, has less than the cluster had then. Absent without the etcd API. */
+  readonly hasState?: boolean;
+  /** Emits in the turn in which the state has changed. */
+  readonly stateChanged: Listeners<[]>;
+  /** What is left of a lease by the clock of this replica; undefined if it knows no such lease. */
+  leaseRemainingMs(id: LeaseId): number | undefined;
+  /** Whether writes can be agreed on, as far as this replica knows. Needs no leader if the engine has none. */
+  readonly hasLeader: boolean;
+  /** Time without heartbeats after which a new leader is elected. */
+  readonly electionTimeoutMs: number;
+  /** The address of the leader for clients, if that is another server, to which this one passes requests on. */
+  readonly leaderAddress: string | undefined;
+  /** Hash of the addresses of all members for clients, as far as they are known; 0 if clients cannot ask for them. */
+  readonly membersHash: number;
+  readonly membership?: Membership;
+  /** Changes the members. Undefined for an engine whose view service names the servers. */
+  readonly memberOperations:
+    | Pick<MemberOperations, 'change' | 'promote' | 'begin' | 'announce' | 'setPolicy'>
+    | undefined;
+  readonly space: Space;
+  readonly requestLimits: RequestLimits;
+  /** Reported by the health service. */
+  readonly serving: boolean;
+  status(): ReplicaStatus;
+}
