@@ -2,9 +2,9 @@ import { GroupServiceService as groupService } from '../../gen/synod/group/v1/gr
 import { ShardServiceService as service } from '../../gen/synod/shard/v1/shard.js';
 import { itemAt } from '../../src/check/linearizable/arrays.js';
 import { BaseClerk } from '../../src/client/base-clerk.js';
-import { inOneCluster } from '../../src/client/cluster-binding.js';
-import type { GroupAddresses } from '../../src/client/endpoint-selector.js';
-import { RoundRobinSelector } from '../../src/client/round-robin-selector.js';
+import { inOneCluster } from '../../src/client/endpoints/cluster-binding.js';
+import type { GroupAddresses } from '../../src/client/endpoints/endpoint-selector.js';
+import { RoundRobinSelector } from '../../src/client/endpoints/round-robin-selector.js';
 import type { Replica } from '../../src/replica/replica.js';
 import { ApiTransport, type ClientEnds } from '../../src/sim/clusters/api-transport.js';
 import { directConnection } from '../../src/sim/clusters/client-connection.js';

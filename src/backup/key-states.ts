@@ -3,8 +3,8 @@
 import { tmpdir } from 'node:os';
 import type { Clerk } from '../client/clerk.js';
 import { ClerkError } from '../client/errors.js';
-import type { ListOptions } from '../client/store-client.js';
-import type { Keys } from '../client/store.js';
+import type { ListOptions } from '../client/store/client.js';
+import type { Keys } from '../client/store/requests.js';
 import { ExternalSort } from '../nodejs/external-sort.js';
 import { toBinaryString } from '../runtime/bytes.js';
 import { checkInterruption, describeSystemError } from '../runtime/errors.js';

@@ -1,6 +1,6 @@
 import { Clerk, type ClerkTarget } from '../client/clerk.js';
 import { ClerkError, type EndpointFailure } from '../client/errors.js';
-import type { CallLimits } from '../client/retry-loop.js';
+import type { CallLimits } from '../client/calls/retry-loop.js';
 import { describeCallError } from '../rpc/describe-error.js';
 import { clientCredentials, type CredentialFlags } from './credentials.js';
 import { CommandFailure, type FailureDetails, type FailureKind } from './errors.js';

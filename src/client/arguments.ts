@@ -15,9 +15,9 @@ import {
   wholeNumberFrom,
   type Check,
 } from './checks.js';
-import { contradictionIn, isGiven } from './conditions.js';
-import type { CallLimits } from './retry-loop.js';
-import { warnOfIgnored } from './warning-service.js';
+import { contradictionIn, isGiven } from './store/conditions.js';
+import type { CallLimits } from './calls/retry-loop.js';
+import { warnOfIgnored } from './calls/warning-service.js';
 
 export { bytes, callback, text } from './checks.js';
 

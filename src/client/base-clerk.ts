@@ -4,10 +4,10 @@ import type { Operation, Result } from '../state/operation.js';
 import { operationProblem } from '../state/validate.js';
 import * as check from './arguments.js';
 import { invalid } from './checks.js';
-import type { EndpointSelector } from './endpoint-selector.js';
-import { GroupClient, unexpected, type GroupClientOptions, type Write } from './group-client.js';
-import type { CallLimits, RetryLoop } from './retry-loop.js';
-import { isNotHere, ShardRoutes, type OpenGroup } from './shard-routes.js';
+import type { EndpointSelector } from './endpoints/endpoint-selector.js';
+import { GroupClient, unexpected, type GroupClientOptions, type Write } from './calls/group-client.js';
+import type { CallLimits, RetryLoop } from './calls/retry-loop.js';
+import { isNotHere, ShardRoutes, type OpenGroup } from './endpoints/shard-routes.js';
 
 export interface BaseClerkOptions extends GroupClientOptions {
   /** Of a call that has no timeout of its own. Default: none. */

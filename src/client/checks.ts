@@ -3,7 +3,7 @@
  * names the argument. An unknown field is only a warning, because programs pass objects that have other uses too.
  */
 import { types } from 'node:util';
-import { warnOfIgnored } from './warning-service.js';
+import { warnOfIgnored } from './calls/warning-service.js';
 import { ClerkError } from './errors.js';
 
 /** @throws ClerkError of the kind `invalid` */

@@ -3,13 +3,13 @@ import { realRandom } from '../nodejs/random.js';
 import { checkClientTls } from '../rpc/client-channel.js';
 import { Cancellation } from '../runtime/cancellation.js';
 import { checkClerkOptions, type ClerkOptions } from './clerk-options.js';
-import { selectorFor } from './connection-service.js';
-import type { EndpointSelector, GroupAddresses } from './endpoint-selector.js';
+import { selectorFor } from './endpoints/connection-service.js';
+import type { EndpointSelector, GroupAddresses } from './endpoints/endpoint-selector.js';
 import { defaultSessionParameters } from '../state/limits.js';
 import { BaseClerk } from './base-clerk.js';
 import { Namespace } from './namespace.js';
-import type { RetryLoop } from './retry-loop.js';
-import { StoreClient } from './store-client.js';
+import type { RetryLoop } from './calls/retry-loop.js';
+import { StoreClient } from './store/client.js';
 
 export type { ClerkOptions, ClerkTarget } from './clerk-options.js';
 

@@ -3,13 +3,13 @@
 export { Clerk, type ClerkOptions } from './clerk.js';
 export type { ClientCredentials, ClientTls } from '../rpc/client-channel.js';
 export { ClerkError, type ClerkErrorCode, type ClerkErrorKind, type EndpointFailure } from './errors.js';
-export type { CallLimits } from './retry-loop.js';
-export type { Lease } from './lease.js';
-export type { Lock, LockOptions } from './lock.js';
-export type { Mirror } from './mirror.js';
+export type { CallLimits } from './calls/retry-loop.js';
+export type { Lease } from './recipes/lease.js';
+export type { Lock, LockOptions } from './recipes/lock.js';
+export type { Mirror } from './watches/mirror.js';
 export type { Namespace, PutOptions } from './namespace.js';
-export type { NewValue } from './update.js';
-export type { ListOptions, ReadOptions, WatchOptions } from './store-client.js';
+export type { NewValue } from './recipes/update.js';
+export type { ListOptions, ReadOptions, WatchOptions } from './store/client.js';
 export type {
   Bytes,
   Change,
@@ -21,5 +21,5 @@ export type {
   Step,
   Transaction,
   TransactionResult,
-} from './store.js';
+} from './store/requests.js';
 export type { CallReason } from '../rpc/call-error.js';

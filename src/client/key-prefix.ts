@@ -15,7 +15,7 @@ import {
   type Transaction,
   type TransactionResult,
   type WatchedChanges,
-} from './store.js';
+} from './store/requests.js';
 
 type Named = Pick<Entry, 'key' | 'binaryKey'>;
 

@@ -1,12 +1,12 @@
 import * as check from './arguments.js';
 import { checkOperation, type BaseClerk } from './base-clerk.js';
-import { holderOf, observeHolder } from './election.js';
-import type { Lease } from './lease.js';
-import { acquireLock, tryLock, type Lock, type LockOptions } from './lock.js';
-import { Mirror } from './mirror.js';
-import type { CallLimits } from './retry-loop.js';
-import type { ListOptions, ReadOptions, StoreClient, WatchOptions } from './store-client.js';
-import type { Bytes, Change, Entry, Keys, Transaction, TransactionResult } from './store.js';
+import { holderOf, observeHolder } from './recipes/election.js';
+import type { Lease } from './recipes/lease.js';
+import { acquireLock, tryLock, type Lock, type LockOptions } from './recipes/lock.js';
+import { Mirror } from './watches/mirror.js';
+import type { CallLimits } from './calls/retry-loop.js';
+import type { ListOptions, ReadOptions, StoreClient, WatchOptions } from './store/client.js';
+import type { Bytes, Change, Entry, Keys, Transaction, TransactionResult } from './store/requests.js';
 import {
   updateKeys,
   type Awaitable,
@@ -14,7 +14,7 @@ import {
   type ComputeOne,
   type ForEachKey,
   type NewValue,
-} from './update.js';
+} from './recipes/update.js';
 
 export interface PutOptions extends CallLimits {
   /** The key is deleted when this lease ends. Default: the key has no lease. */

@@ -1,5 +1,5 @@
 import type { Stub } from '../api/table.js';
-import type { StoreConnection } from '../client/store.js';
+import type { StoreConnection } from '../client/store/requests.js';
 import { toCallError, type CallError } from '../rpc/call-error.js';
 import type { CallOptions } from '../rpc/call.js';
 import type { Random } from '../runtime/random.js';

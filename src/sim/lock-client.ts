@@ -1,10 +1,10 @@
 import type { LeaseRecorder } from '../check/versioned/leases.js';
-import { inOneCluster } from '../client/cluster-binding.js';
-import type { ReplicaConnection } from '../client/endpoint-selector.js';
+import { inOneCluster } from '../client/endpoints/cluster-binding.js';
+import type { ReplicaConnection } from '../client/endpoints/endpoint-selector.js';
 import { ClerkError } from '../client/errors.js';
-import { acquireLock } from '../client/lock.js';
-import { RoundRobinSelector } from '../client/round-robin-selector.js';
-import type { StoreClient } from '../client/store-client.js';
+import { acquireLock } from '../client/recipes/lock.js';
+import { RoundRobinSelector } from '../client/endpoints/round-robin-selector.js';
+import type { StoreClient } from '../client/store/client.js';
 import { Cancellation } from '../runtime/cancellation.js';
 import type { Random } from '../runtime/random.js';
 import type { SimulatedProcess } from './core/process.js';

@@ -1,8 +1,8 @@
 import type { BaseClerk } from '../client/base-clerk.js';
-import type { ReplicaConnection } from '../client/endpoint-selector.js';
+import type { ReplicaConnection } from '../client/endpoints/endpoint-selector.js';
 import { ClerkError } from '../client/errors.js';
-import type { CallLimits } from '../client/retry-loop.js';
-import { retryDecision } from '../client/retry-policy.js';
+import type { CallLimits } from '../client/calls/retry-loop.js';
+import { retryDecision } from '../client/calls/retry-policy.js';
 import type { Operation, Result } from '../state/operation.js';
 import { toCallError, type CallError } from '../rpc/call-error.js';
 import type { Clock } from '../runtime/clock.js';

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { BaseClerk } from '../../src/client/base-clerk.js';
-import { RoundRobinSelector } from '../../src/client/round-robin-selector.js';
+import { RoundRobinSelector } from '../../src/client/endpoints/round-robin-selector.js';
 import { seededRandom } from '../../src/runtime/random.js';
 import { ClerkError } from '../../src/client/errors.js';
 import { keyLimitBytes, valueLimitBytes } from '../../src/state/limits.js';

@@ -1,6 +1,6 @@
 import { BaseClerk } from '../../src/client/base-clerk.js';
-import { inOneCluster } from '../../src/client/cluster-binding.js';
-import { RoundRobinSelector } from '../../src/client/round-robin-selector.js';
+import { inOneCluster } from '../../src/client/endpoints/cluster-binding.js';
+import { RoundRobinSelector } from '../../src/client/endpoints/round-robin-selector.js';
 import { seededRandom } from '../../src/runtime/random.js';
 import { FakeClock, turns } from '../support/fake-clock.js';
 import { FakeEndpoint } from './fake-store.js';

@@ -1,4 +1,4 @@
-import type { ReplicaConnection } from '../../src/client/endpoint-selector.js';
+import type { ReplicaConnection } from '../../src/client/endpoints/endpoint-selector.js';
 import {
   clientId,
   type Operation,

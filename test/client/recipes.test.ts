@@ -1,11 +1,11 @@
 import { expect } from 'chai';
 import { ClerkError } from '../../src/client/errors.js';
-import { acquireLock } from '../../src/client/lock.js';
-import { Mirror } from '../../src/client/mirror.js';
-import { RoundRobinSelector } from '../../src/client/round-robin-selector.js';
-import type { StoreClient } from '../../src/client/store-client.js';
-import { Entry, type Page, type StoreConnection } from '../../src/client/store.js';
-import { updateKeys } from '../../src/client/update.js';
+import { acquireLock } from '../../src/client/recipes/lock.js';
+import { Mirror } from '../../src/client/watches/mirror.js';
+import { RoundRobinSelector } from '../../src/client/endpoints/round-robin-selector.js';
+import type { StoreClient } from '../../src/client/store/client.js';
+import { Entry, type Page, type StoreConnection } from '../../src/client/store/requests.js';
+import { updateKeys } from '../../src/client/recipes/update.js';
 import { CallError } from '../../src/rpc/call-error.js';
 import { Cancellation } from '../../src/runtime/cancellation.js';
 import { seededRandom } from '../../src/runtime/random.js';

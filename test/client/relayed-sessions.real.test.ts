@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { mock } from 'node:test';
-import { RoundRobinSelector } from '../../src/client/round-robin-selector.js';
+import { RoundRobinSelector } from '../../src/client/endpoints/round-robin-selector.js';
 import { Clerk } from '../../src/index.js';
 import { Groups } from '../support/groups.js';
 import { hangLimitMs } from '../support/run-settings.js';

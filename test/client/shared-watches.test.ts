@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { WatchResponse, type WatchRequest } from '../../gen/etcdserverpb/rpc.js';
-import { watchToWire } from '../../src/client/store-wire.js';
-import { SharedWatches } from '../../src/client/watch-service.js';
+import { watchToWire } from '../../src/client/store/wire.js';
+import { SharedWatches } from '../../src/client/watches/watch-service.js';
 import { CallError } from '../../src/rpc/call-error.js';
 import { FakeClock, turns } from '../support/fake-clock.js';
 import { rejection } from '../support/rejection.js';

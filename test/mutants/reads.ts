@@ -224,7 +224,7 @@ export const readMutants: readonly Mutant[] = [
     engine,
     edits: [
       {
-        file: 'client/retry-loop.js',
+        file: 'client/calls/retry-loop.js',
         find: "if (decision.kind === 'session-expired') {",
         replace: `if (error.reason === 'SESSION_NEVER_ISSUED')
             return sessionExpired;
@@ -271,7 +271,7 @@ export const readMutants: readonly Mutant[] = [
     engine,
     edits: [
       {
-        file: 'client/group-client.js',
+        file: 'client/calls/group-client.js',
         find: 'sessionFor(session, sequence)',
         replace: `(() => {
                 const fresh = session.window.take() ?? sequence;
@@ -285,10 +285,10 @@ export const readMutants: readonly Mutant[] = [
     name: 'last-attempt-decides-outcome',
     rule: 'client: a clerk that stops retrying reports the worst outcome of all its attempts',
     engine: 'omnipaxos',
-    detectedBy: 'client/retry-loop',
+    detectedBy: 'client/calls/retry-loop',
     edits: [
       {
-        file: 'client/retry-loop.js',
+        file: 'client/calls/retry-loop.js',
         find: "const worse = (executed, failure) => failure.executed === 'unknown' ? 'unknown' : executed;",
         replace: 'const worse = (_executed, failure) => failure.executed;',
       },
@@ -300,7 +300,7 @@ export const readMutants: readonly Mutant[] = [
     engine,
     edits: [
       {
-        file: 'client/retry-policy.js',
+        file: 'client/calls/retry-policy.js',
         find: "case 'DEADLINE_EXCEEDED':",
         replace: "case 'DEADLINE_EXCEEDED': return { kind: 'next-replica', executed: 'no' };",
       },
@@ -310,10 +310,10 @@ export const readMutants: readonly Mutant[] = [
     name: 'reset-means-not-executed',
     rule: 'client: a call that was cancelled or reset may have been executed',
     engine,
-    detectedBy: 'client/retry-policy',
+    detectedBy: 'client/calls/retry-policy',
     edits: [
       {
-        file: 'client/retry-policy.js',
+        file: 'client/calls/retry-policy.js',
         find: "return { kind: 'next-replica', executed: 'unknown' };",
         replace: "return { kind: 'next-replica', executed: 'no' };",
       },
@@ -324,10 +324,10 @@ export const readMutants: readonly Mutant[] = [
     rule: 'client: an operation whose stream broke may have been executed',
     // A simulation rarely shows it: a later attempt of the call either succeeds or has an unknown outcome itself.
     engine: 'omnipaxos',
-    detectedBy: 'client/pipeline',
+    detectedBy: 'client/calls/pipeline',
     edits: [
       {
-        file: 'client/pipeline.js',
+        file: 'client/calls/pipeline.js',
         find: "const outcome = error instanceof CallError ? error : failure('UNAVAILABLE', error?.message ?? 'the stream was closed');",
         replace: `const outcome = new CallError({
             code: 'UNAVAILABLE',
@@ -343,7 +343,7 @@ export const readMutants: readonly Mutant[] = [
     engine,
     edits: [
       {
-        file: 'client/pipeline.js',
+        file: 'client/calls/pipeline.js',
         find: 'const operation = this.#operations[tag];',
         replace: `const operation = this.#operations.find((pending) => pending?.operation.kind === outcome.kind) ??
                 this.#operations[tag];`,
@@ -356,7 +356,7 @@ export const readMutants: readonly Mutant[] = [
     engine,
     edits: [
       {
-        file: 'client/frames.js',
+        file: 'client/calls/frames.js',
         find: 'acknowledgedThrough: writer?.acknowledgedThrough ?? 0,',
         replace: `acknowledgedThrough: writer === undefined
                 ? 0
@@ -370,7 +370,7 @@ export const readMutants: readonly Mutant[] = [
     engine,
     edits: [
       {
-        file: 'client/retry-loop.js',
+        file: 'client/calls/retry-loop.js',
         find: "return executed === 'no' ? sessionExpired : this.incompleteCallError('session-ended', 'unknown');",
         replace: 'return sessionExpired;',
       },

@@ -182,8 +182,8 @@ export const shardMutants: readonly Mutant[] = [
   simulated(
     'doubt-goes-elsewhere',
     'S11: a write in doubt is retried in its session only',
-    ['client/shard-routes', "operation.kind === 'get' ?", 'true ?'],
-    ['client/shard-routes', 'readLimitMs = 3000', 'readLimitMs = 300'],
+    ['client/endpoints/shard-routes', "operation.kind === 'get' ?", 'true ?'],
+    ['client/endpoints/shard-routes', 'readLimitMs = 3000', 'readLimitMs = 300'],
   ),
   directed('not-here-not-recorded', 'S11: a session records that the key was elsewhere', [
     ledger,

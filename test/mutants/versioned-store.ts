@@ -9,7 +9,7 @@ const shortLeases = {
   replace: 'ttlSeconds = [1]',
 };
 const leaseOfLockNotChecked = {
-  file: 'client/lock.js',
+  file: 'client/recipes/lock.js',
   find: 'isFirst && !lease.ended.aborted',
   replace: 'isFirst',
 };
@@ -228,7 +228,7 @@ export const versionedStoreMutants: readonly Mutant[] = [
       { file: 'sim/lock-client.js', find: 'if (lock.lost.aborted)', replace: 'if (false)' },
     ],
     edits: [
-      { file: 'client/lock.js', find: 'return false;', replace: 'return own === undefined;' },
+      { file: 'client/recipes/lock.js', find: 'return false;', replace: 'return own === undefined;' },
       leaseOfLockNotChecked,
     ],
   },

@@ -1,8 +1,8 @@
 import { BaseClerk } from '../../src/client/base-clerk.js';
-import { inOneCluster } from '../../src/client/cluster-binding.js';
+import { inOneCluster } from '../../src/client/endpoints/cluster-binding.js';
 import { Namespace } from '../../src/client/namespace.js';
-import { RoundRobinSelector } from '../../src/client/round-robin-selector.js';
-import { StoreClient } from '../../src/client/store-client.js';
+import { RoundRobinSelector } from '../../src/client/endpoints/round-robin-selector.js';
+import { StoreClient } from '../../src/client/store/client.js';
 import { Cancellation } from '../../src/runtime/cancellation.js';
 import { directConnection, groupSelectors } from '../../src/sim/clusters/client-connection.js';
 import type { VotingCluster } from '../../src/sim/clusters/voting-cluster.js';

@@ -6,7 +6,7 @@ import {
   type Operation as OperationMessage,
   type OperationResult,
 } from '../../gen/synod/kv/v1/kv.js';
-import { pipelineMethod as clientMethod } from '../../src/client/pipeline-service.js';
+import { pipelineMethod as clientMethod } from '../../src/client/calls/pipeline-service.js';
 import { encodeWrite } from '../../src/state/codec/encoded-write.js';
 import { clientId, type Operation, type Result } from '../../src/state/operation.js';
 import type { OperationFrame, ReceivedFrame, ResultFrame } from '../../src/state/pipeline-frame.js';

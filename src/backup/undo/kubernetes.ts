@@ -1,7 +1,7 @@
 /** How the API server of Kubernetes names its keys. */
 
 import type { Clerk } from '../../client/clerk.js';
-import type { ListOptions } from '../../client/store-client.js';
+import type { ListOptions } from '../../client/store/client.js';
 
 export const registry = '/registry/';
 

@@ -1,5 +1,5 @@
 import type { Clerk } from '../../client/clerk.js';
-import type { ListOptions } from '../../client/store-client.js';
+import type { ListOptions } from '../../client/store/client.js';
 import { printable } from '../../runtime/printable.js';
 import { binaryOf, compareKeys, liveStates, type KeyOrPrefix, type KeyState } from '../key-states.js';
 import { isInNamespace, kindFolders, namespaceKey, registry } from './kubernetes.js';

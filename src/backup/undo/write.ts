@@ -6,9 +6,9 @@
 
 import type { Clerk } from '../../client/clerk.js';
 import { ClerkError } from '../../client/errors.js';
-import type { CallLimits } from '../../client/retry-loop.js';
-import type { Step, Transaction } from '../../client/store.js';
-import type { UnitNamer } from '../../client/units.js';
+import type { CallLimits } from '../../client/calls/retry-loop.js';
+import type { Step, Transaction } from '../../client/store/requests.js';
+import type { UnitNamer } from '../../client/store/units.js';
 import { ExternalSort } from '../../nodejs/external-sort.js';
 import { fromBinaryString } from '../../runtime/bytes.js';
 import { hasReason } from '../key-states.js';

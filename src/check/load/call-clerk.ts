@@ -1,5 +1,5 @@
 import type { BaseClerk } from '../../client/base-clerk.js';
-import type { CallLimits } from '../../client/retry-loop.js';
+import type { CallLimits } from '../../client/calls/retry-loop.js';
 import type { Operation } from '../../state/operation.js';
 import type { Answer } from '../history/history.js';
 

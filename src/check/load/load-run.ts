@@ -1,7 +1,7 @@
 import { setMaxListeners } from 'node:events';
 import type { BaseClerk } from '../../client/base-clerk.js';
 import { ClerkError } from '../../client/errors.js';
-import type { CallLimits } from '../../client/retry-loop.js';
+import type { CallLimits } from '../../client/calls/retry-loop.js';
 import type { Operation } from '../../state/operation.js';
 import type { Clock } from '../../runtime/clock.js';
 import { errorMessage } from '../../runtime/errors.js';

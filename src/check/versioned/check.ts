@@ -1,4 +1,4 @@
-import type { Change, Transaction, TransactionResult } from '../../client/store.js';
+import type { Change, Transaction, TransactionResult } from '../../client/store/requests.js';
 import {
   revisionOf,
   type QueryCall,

@@ -1,4 +1,11 @@
-import type { Change, Keys, Page, Query, Transaction, TransactionResult } from '../../client/store.js';
+import type {
+  Change,
+  Keys,
+  Page,
+  Query,
+  Transaction,
+  TransactionResult,
+} from '../../client/store/requests.js';
 
 /** A revision with the time at which it was seen. All times come from one monotonic clock. */
 export interface Sighting {

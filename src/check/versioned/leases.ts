@@ -1,4 +1,4 @@
-import type { StoreConnection } from '../../client/store.js';
+import type { StoreConnection } from '../../client/store/requests.js';
 import type { Clock } from '../../runtime/clock.js';
 import { revisionOf, type WatchRecord } from './history.js';
 import { StoreViolation } from './violation.js';

@@ -1,6 +1,6 @@
 import type { Clerk } from '../../client/clerk.js';
 import { ClerkError } from '../../client/errors.js';
-import type { Change, Transaction } from '../../client/store.js';
+import type { Change, Transaction } from '../../client/store/requests.js';
 import type { Clock } from '../../runtime/clock.js';
 import type { Random } from '../../runtime/random.js';
 import { checkStore } from './check.js';

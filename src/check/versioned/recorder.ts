@@ -1,7 +1,14 @@
 import { ClerkError } from '../../client/errors.js';
-import type { CallLimits } from '../../client/retry-loop.js';
-import type { StoreClient } from '../../client/store-client.js';
-import type { Change, Keys, Page, Query, Transaction, TransactionResult } from '../../client/store.js';
+import type { CallLimits } from '../../client/calls/retry-loop.js';
+import type { StoreClient } from '../../client/store/client.js';
+import type {
+  Change,
+  Keys,
+  Page,
+  Query,
+  Transaction,
+  TransactionResult,
+} from '../../client/store/requests.js';
 import type { Clock } from '../../runtime/clock.js';
 import type { QueryCall, StoreHistory, TransactionCall, WatchRecord } from './history.js';
 

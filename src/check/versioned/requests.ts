@@ -1,4 +1,4 @@
-import type { Bytes, Comparison, Condition, Keys, Step, Transaction } from '../../client/store.js';
+import type { Bytes, Comparison, Condition, Keys, Step, Transaction } from '../../client/store/requests.js';
 import { oneKey, withPrefix, type KeyRange } from '../../state/mvcc/key-range.js';
 import type {
   Compare,

@@ -1,4 +1,4 @@
-import type { Change, Entry, Transaction, TransactionResult } from '../../client/store.js';
+import type { Change, Entry, Transaction, TransactionResult } from '../../client/store/requests.js';
 import { binary } from './requests.js';
 import type { ReferenceEntry, ReferenceEvent, ReferenceOutcome } from './reference-store.js';
 

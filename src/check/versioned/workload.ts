@@ -1,4 +1,4 @@
-import type { Condition, Keys, Query, Step, Transaction } from '../../client/store.js';
+import type { Condition, Keys, Query, Step, Transaction } from '../../client/store/requests.js';
 import type { Random } from '../../runtime/random.js';
 import { itemAt } from '../linearizable/arrays.js';
 

@@ -6,7 +6,7 @@ import {
   type WatchRequest,
   type WatchResponse,
 } from '../../../gen/etcdserverpb/rpc.js';
-import { queryToWire } from '../../client/store-wire.js';
+import { queryToWire } from '../../client/store/wire.js';
 import { parseAddress } from '../../rpc/address.js';
 import type { OpenDuplex } from '../../rpc/call.js';
 import { openQuietChannel, streamTo } from '../../rpc/channel.js';

@@ -1,5 +1,5 @@
 import { KVService } from '../../../gen/etcdserverpb/rpc.js';
-import { queryToWire } from '../../client/store-wire.js';
+import { queryToWire } from '../../client/store/wire.js';
 import { CallError } from '../../rpc/call-error.js';
 import type { ClientFlags } from '../client.js';
 import { CommandFailure } from '../errors.js';

@@ -1,7 +1,7 @@
 /** Finds the revisions of an undo, and reads its keys from the cluster or from the archive. */
 
 import type { Clerk } from '../../client/clerk.js';
-import type { CallLimits } from '../../client/retry-loop.js';
+import type { CallLimits } from '../../client/calls/retry-loop.js';
 import type { Target } from '../../backup/archive/archive.js';
 import type { ClientFlags } from '../client.js';
 import { refused } from '../shards/calls.js';

@@ -1,8 +1,8 @@
 import { tmpdir } from 'node:os';
 import { ShardServiceService } from '../../../gen/synod/shard/v1/shard.js';
 import type { Clerk } from '../../client/clerk.js';
-import type { CallLimits } from '../../client/retry-loop.js';
-import { unitNamer, type UnitNamer } from '../../client/units.js';
+import type { CallLimits } from '../../client/calls/retry-loop.js';
+import { unitNamer, type UnitNamer } from '../../client/store/units.js';
 import { CallError } from '../../rpc/call-error.js';
 import { call, type ClientFlags } from '../client.js';
 import { CommandFailure, exitCodes, wrongUsage, type ExitCode } from '../errors.js';

@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { z } from 'zod';
 import * as check from '../../client/arguments.js';
-import type { Change, Comparison, Condition, Entry, Keys, Transaction } from '../../client/store.js';
+import type { Change, Comparison, Condition, Entry, Keys, Transaction } from '../../client/store/requests.js';
 import { ExternalSort } from '../../nodejs/external-sort.js';
 import { usableHeapBytes } from '../../nodejs/memory.js';
 import { receiveLimitBytes } from '../../rpc/channel.js';

@@ -3,7 +3,7 @@ import { stat } from 'node:fs/promises';
 import { addAbortSignal, type Readable } from 'node:stream';
 import { z } from 'zod';
 import { ClerkError } from '../../client/errors.js';
-import type { Step } from '../../client/store.js';
+import type { Step } from '../../client/store/requests.js';
 import { toBinaryString } from '../../runtime/bytes.js';
 import { JsonError, JsonParser, type JsonNode } from '../../runtime/json-parser.js';
 import { decodeLines } from '../../runtime/text.js';

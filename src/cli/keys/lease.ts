@@ -1,5 +1,5 @@
 import { isUtf8 } from 'node:buffer';
-import { renewedMs } from '../../client/lease.js';
+import { renewedMs } from '../../client/recipes/lease.js';
 import { realClock } from '../../nodejs/clock.js';
 import { decodeUtf8 } from '../../runtime/text.js';
 import { call, type ClientFlags } from '../client.js';

@@ -1,6 +1,6 @@
 import { spawn } from 'node:child_process';
 import { isatty } from 'node:tty';
-import type { Lock } from '../../client/lock.js';
+import type { Lock } from '../../client/recipes/lock.js';
 import { ignoresHangup } from '../../nodejs/process-defaults.js';
 import { errorMessage } from '../../runtime/errors.js';
 import { call, type ClientFlags } from '../client.js';

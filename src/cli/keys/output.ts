@@ -1,5 +1,5 @@
 import { isUtf8 } from 'node:buffer';
-import type { Entry } from '../../client/store.js';
+import type { Entry } from '../../client/store/requests.js';
 import { bufferOf } from '../../runtime/bytes.js';
 import { printable } from '../../runtime/printable.js';
 import { decodeUtf8, strayByteOffset } from '../../runtime/text.js';

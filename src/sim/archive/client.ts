@@ -6,7 +6,7 @@ import {
 import { ShardServiceService as shards } from '../../../gen/synod/shard/v1/shard.js';
 import type { Stub } from '../../api/table.js';
 import { itemAt } from '../../check/linearizable/arrays.js';
-import { transactionToWire } from '../../client/store-wire.js';
+import { transactionToWire } from '../../client/store/wire.js';
 import { toCallError } from '../../rpc/call-error.js';
 import type { Random } from '../../runtime/random.js';
 import { root } from '../../state/auth/auth.js';

@@ -17,7 +17,7 @@ import { ShardServiceService as shards } from '../../../gen/synod/shard/v1/shard
 import { ElectionService as elections } from '../../../gen/v3electionpb/v3election.js';
 import { LockService as locks } from '../../../gen/v3lockpb/v3lock.js';
 import type { Stub } from '../../api/table.js';
-import { transactionToWire } from '../../client/store-wire.js';
+import { transactionToWire } from '../../client/store/wire.js';
 import type { ServiceBackend } from '../../replica/requests/service-backend.js';
 import { mapOf } from '../../state/shards/map-versions.js';
 

@@ -4,7 +4,7 @@ import {
   LeaseService as leases,
 } from '../../../gen/etcdserverpb/rpc.js';
 import { itemAt } from '../../check/linearizable/arrays.js';
-import { transactionToWire } from '../../client/store-wire.js';
+import { transactionToWire } from '../../client/store/wire.js';
 import { toCallError } from '../../rpc/call-error.js';
 import { Cancellation } from '../../runtime/cancellation.js';
 import type { Random } from '../../runtime/random.js';

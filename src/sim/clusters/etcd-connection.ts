@@ -1,9 +1,9 @@
 import { KVService as keyValues } from '../../../gen/etcdserverpb/rpc.js';
 import type { MethodContext } from '../../api/call/context.js';
 import type { MethodTable } from '../../api/table.js';
-import { storeOver } from '../../client/store-service.js';
-import { queryToWire, transactionToWire } from '../../client/store-wire.js';
-import type { StoreConnection } from '../../client/store.js';
+import { storeOver } from '../../client/store/service.js';
+import { queryToWire, transactionToWire } from '../../client/store/wire.js';
+import type { StoreConnection } from '../../client/store/requests.js';
 import type { Call } from '../../rpc/call.js';
 import type { Request, Result } from '../../state/operation.js';
 import type { ApiTransport } from './api-transport.js';

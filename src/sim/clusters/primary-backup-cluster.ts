@@ -1,8 +1,8 @@
 import { BaseClerk } from '../../client/base-clerk.js';
-import { inOneCluster } from '../../client/cluster-binding.js';
-import type { EndpointSelector } from '../../client/endpoint-selector.js';
-import { PrimarySelector } from '../../client/primary-selector.js';
-import { RoundRobinSelector } from '../../client/round-robin-selector.js';
+import { inOneCluster } from '../../client/endpoints/cluster-binding.js';
+import type { EndpointSelector } from '../../client/endpoints/endpoint-selector.js';
+import { PrimarySelector } from '../../client/endpoints/primary-selector.js';
+import { RoundRobinSelector } from '../../client/endpoints/round-robin-selector.js';
 import { serverAddress, serverIncarnation, type ServerAddress } from '../../engines/primary-backup/ids.js';
 import type { SessionParameters } from '../../state/limits.js';
 import { PrimaryBackupServer } from '../../replica/primary-backup-server.js';

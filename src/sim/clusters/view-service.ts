@@ -1,7 +1,7 @@
 import type {
   View as ClerkView,
   ViewServiceConnection as ClerkViewLink,
-} from '../../client/endpoint-selector.js';
+} from '../../client/endpoints/endpoint-selector.js';
 import { viewServiceIncarnation, type ServerAddress } from '../../engines/primary-backup/ids.js';
 import type { ServerPing, ViewLink, ViewState } from '../../engines/primary-backup/messages.js';
 import { ViewServer } from '../../engines/primary-backup/view-server.js';

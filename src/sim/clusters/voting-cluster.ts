@@ -1,6 +1,6 @@
 import { BaseClerk } from '../../client/base-clerk.js';
-import { inOneCluster } from '../../client/cluster-binding.js';
-import { RoundRobinSelector } from '../../client/round-robin-selector.js';
+import { inOneCluster } from '../../client/endpoints/cluster-binding.js';
+import { RoundRobinSelector } from '../../client/endpoints/round-robin-selector.js';
 import { stateVersions } from '../../state/versions.js';
 import { openDataDirectory, type DataDirectory } from '../../replica/directory/data-directory.js';
 import type { EngineName } from '../../replica/engine/engine.js';

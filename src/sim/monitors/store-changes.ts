@@ -1,6 +1,6 @@
 import { WatchHistory } from '../../api/etcd/watch-history.js';
 import type { Sighting, WatchRecord } from '../../check/versioned/history.js';
-import { Entry, type Change } from '../../client/store.js';
+import { Entry, type Change } from '../../client/store/requests.js';
 import type { StoreEvent } from '../../state/mvcc/history.js';
 import { withPrefix } from '../../state/mvcc/key-range.js';
 import { isTombstone, type Version } from '../../state/mvcc/version.js';

@@ -2,7 +2,7 @@ import { KVService as keyValues, LeaseService as leases } from '../../../gen/etc
 import { QuotaServiceService as quotas } from '../../../gen/synod/quota/v1/quota.js';
 import type { Stub } from '../../api/table.js';
 import { itemAt } from '../../check/linearizable/arrays.js';
-import { transactionToWire } from '../../client/store-wire.js';
+import { transactionToWire } from '../../client/store/wire.js';
 import { Cancellation } from '../../runtime/cancellation.js';
 import { errorMessage } from '../../runtime/errors.js';
 import type { Random } from '../../runtime/random.js';

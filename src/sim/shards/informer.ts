@@ -1,11 +1,11 @@
 import { revisionOf } from '../../check/versioned/history.js';
 import { changeText, entryText, previousText } from '../../check/versioned/texts.js';
 import { StoreViolation } from '../../check/versioned/violation.js';
-import type { ReplicaConnection } from '../../client/endpoint-selector.js';
+import type { ReplicaConnection } from '../../client/endpoints/endpoint-selector.js';
 import { ClerkError } from '../../client/errors.js';
-import { RoundRobinSelector } from '../../client/round-robin-selector.js';
-import type { StoreClient } from '../../client/store-client.js';
-import type { Change, Entry, Keys } from '../../client/store.js';
+import { RoundRobinSelector } from '../../client/endpoints/round-robin-selector.js';
+import type { StoreClient } from '../../client/store/client.js';
+import type { Change, Entry, Keys } from '../../client/store/requests.js';
 import { Cancellation, type CancelSignal } from '../../runtime/cancellation.js';
 import type { Random } from '../../runtime/random.js';
 import type { SimulatedProcess } from '../core/process.js';

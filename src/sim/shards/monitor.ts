@@ -1,5 +1,5 @@
 import type { Sharding } from '../../../gen/synod/shard/v1/state.js';
-import type { Change } from '../../client/store.js';
+import type { Change } from '../../client/store/requests.js';
 import type { Replica } from '../../replica/replica.js';
 import type { StoreEvent } from '../../state/mvcc/history.js';
 import { oneKey } from '../../state/mvcc/key-range.js';

@@ -1,8 +1,8 @@
 import type { StoreRecorder } from '../../check/versioned/recorder.js';
 import { StoreWorkload } from '../../check/versioned/workload.js';
-import type { ReplicaConnection } from '../../client/endpoint-selector.js';
+import type { ReplicaConnection } from '../../client/endpoints/endpoint-selector.js';
 import { ClerkError } from '../../client/errors.js';
-import { RoundRobinSelector } from '../../client/round-robin-selector.js';
+import { RoundRobinSelector } from '../../client/endpoints/round-robin-selector.js';
 import type { CallReason } from '../../rpc/call-error.js';
 import { Cancellation, type CancelSignal } from '../../runtime/cancellation.js';
 import type { SimulatedProcess } from '../core/process.js';

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { memberListCall, transportOver } from '../../../src/client/store-service.js';
+import { memberListCall, transportOver } from '../../../src/client/store/service.js';
 import { startReplica, type RunningReplica } from '../../../src/index.js';
 import { parseAddress } from '../../../src/rpc/address.js';
 import { CallError } from '../../../src/rpc/call-error.js';

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { checkLinearizable } from '../../../src/check/linearizable/linearizable.js';
 import { LoadRun, type LoadRunOptions } from '../../../src/check/load/load-run.js';
 import { ClerkError } from '../../../src/client/errors.js';
-import type { CallLimits } from '../../../src/client/retry-loop.js';
+import type { CallLimits } from '../../../src/client/calls/retry-loop.js';
 import type { WriteOperation } from '../../../src/state/operation.js';
 import { Store } from '../../../src/state/legacy/store.js';
 import { seededRandom } from '../../../src/runtime/random.js';

@@ -3,7 +3,12 @@ import { checkStore } from '../../../src/check/versioned/check.js';
 import type { StoreHistory, TransactionCall, WatchRecord } from '../../../src/check/versioned/history.js';
 import { ReferenceStore } from '../../../src/check/versioned/reference-store.js';
 import type { StoreRule } from '../../../src/check/versioned/violation.js';
-import { Entry, type Change, type Transaction, type TransactionResult } from '../../../src/client/store.js';
+import {
+  Entry,
+  type Change,
+  type Transaction,
+  type TransactionResult,
+} from '../../../src/client/store/requests.js';
 
 const entry = (key: string, value: string, revision: number, createRevision = revision, version = 1): Entry =>
   new Entry({ key, bytes: Buffer.from(value), revision, createRevision, version });

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import type { WatchRecord } from '../../../src/check/versioned/history.js';
 import { LeaseRecorder, type ClockErrors } from '../../../src/check/versioned/leases.js';
 import type { StoreRule } from '../../../src/check/versioned/violation.js';
-import { Entry, type StoreConnection } from '../../../src/client/store.js';
+import { Entry, type StoreConnection } from '../../../src/client/store/requests.js';
 
 const exact: ClockErrors = { drift: 0, jumpsMs: 0 };
 const always = { beginMs: 0, endMs: Infinity };

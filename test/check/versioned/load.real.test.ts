@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { StoreLoad, type StoreLoadOptions, type StoreLoadResult } from '../../../src/check/versioned/load.js';
-import type { Change } from '../../../src/client/store.js';
+import type { Change } from '../../../src/client/store/requests.js';
 import { Clerk } from '../../../src/index.js';
 import { realClock } from '../../../src/nodejs/clock.js';
 import { seededRandom } from '../../../src/runtime/random.js';

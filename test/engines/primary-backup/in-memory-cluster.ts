@@ -1,5 +1,5 @@
 import { BaseClerk } from '../../../src/client/base-clerk.js';
-import { RoundRobinSelector } from '../../../src/client/round-robin-selector.js';
+import { RoundRobinSelector } from '../../../src/client/endpoints/round-robin-selector.js';
 import {
   serverAddress,
   serverIncarnation,

@@ -8,9 +8,9 @@ import {
   type ListOptions,
   type Namespace,
 } from '../../../src/client/index.js';
-import { selectorFor } from '../../../src/client/connection-service.js';
-import { Mirror } from '../../../src/client/mirror.js';
-import type { RoundRobinSelector } from '../../../src/client/round-robin-selector.js';
+import { selectorFor } from '../../../src/client/endpoints/connection-service.js';
+import { Mirror } from '../../../src/client/watches/mirror.js';
+import type { RoundRobinSelector } from '../../../src/client/endpoints/round-robin-selector.js';
 import { realClock } from '../../../src/nodejs/clock.js';
 import { realRandom } from '../../../src/nodejs/random.js';
 import { Cancellation } from '../../../src/runtime/cancellation.js';

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import type { EngineName } from '../../../src/replica/engine/engine.js';
-import { RoundRobinSelector } from '../../../src/client/round-robin-selector.js';
+import { RoundRobinSelector } from '../../../src/client/endpoints/round-robin-selector.js';
 import { newStoreClient } from '../../../src/sim/store-client.js';
 import { Cancellation } from '../../../src/runtime/cancellation.js';
 import { clientConnection } from '../../../src/sim/clusters/client-connection.js';

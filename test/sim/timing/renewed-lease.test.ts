@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { Lease } from '../../../src/client/lease.js';
+import { Lease } from '../../../src/client/recipes/lease.js';
 import { Cancellation } from '../../../src/runtime/cancellation.js';
 import { FakeClock } from '../../support/fake-clock.js';
 
