@@ -139,12 +139,12 @@ const programs =
 const testPrograms = [
   '\\.test\\.ts$',
   '^bench/[^/]+\\.ts$',
-  '^test/interop/node/client\\.js$',
-  '^test/deploy/expiring-certificate\\.ts$',
-  '^test/differential/stop-at-steps\\.ts$',
-  '^test/(setup|no-sockets|progress-reporter|scenarios/run|compatibility/(write-fixtures|surface-write))\\.ts$',
-  '^test/mutants/(run|subject|substitution-hook)\\.ts$',
-  '^test/(fuzz/run|stress/(run|memory-log|container)|grpc-server/fuzz|nodejs/directory-holder|cli/sim/scripted-worker|processes/(many-calls|collect-garbage)|scenarios/durability/(replica-main|slow-sync))\\.ts$',
+  '^test/external/interop/node/client\\.js$',
+  '^test/system/deploy/expiring-certificate\\.ts$',
+  '^test/external/differential/stop-at-steps\\.ts$',
+  '^test/(setup|no-sockets|progress-reporter|correctness/scenarios/run|external/compatibility/(write-fixtures|surface-write))\\.ts$',
+  '^test/correctness/mutants/(run|subject|substitution-hook)\\.ts$',
+  '^test/(system/fuzz/run|system/stress/(run|memory-log|container)|grpc-server/fuzz|nodejs/directory-holder|cli/sim/scripted-worker|system/processes/(many-calls|collect-garbage)|correctness/scenarios/durability/(replica-main|slow-sync))\\.ts$',
 ];
 
 /** @type {import('dependency-cruiser').IConfiguration} */

@@ -15,7 +15,7 @@ ARGS ?=
 
 # The tests to run in place of a whole tier, for instance TEST=state/sessions/sessions or TEST='engines/**'.
 TEST ?=
-# The source files to run in place of the usual ones of each tier, for instance FILES=test/processes/tls.test.ts.
+# The source files to run in place of the usual ones of each tier, for instance FILES=test/system/processes/tls.test.ts.
 FILES =
 # The parts that `make test-all` runs, for instance PART=shards.
 PART ?= all
@@ -65,7 +65,7 @@ JOBS ?= 1
 DISK ?= none
 READS ?= barrier
 ENGINE ?= paxos
-SCENARIOS = node build/test/scenarios/run.js
+SCENARIOS = node build/test/correctness/scenarios/run.js
 
 # `make sim`: number of seeds and the first one, for each engine unless ENGINE= is given, in JOBS= processes (default: one a core).
 SEEDS ?= 1000
@@ -167,9 +167,9 @@ compat: build-tests ## upgrade clusters of each release, and run its examples; n
 	$(BIN)/mocha $(call tests_in,compat)
 
 # test-linux and interop both use these two clients.
-build/interop/.shared: $(wildcard test/interop/node/*)
+build/interop/.shared: $(wildcard test/external/interop/node/*)
 	@mkdir -p $(@D)
-	cp -R test/interop/node $(@D)/ && npm ci --silent --prefix $(@D)/node
+	cp -R test/external/interop/node $(@D)/ && npm ci --silent --prefix $(@D)/node
 	GOBIN=$(CURDIR)/$(@D) go install $(GRPCURL)
 	@touch $@
 
@@ -196,30 +196,30 @@ build/go/.built: $(call files_below,bench/etcd)
 	@touch $@
 
 # The older versions of etcd from which a move is tested. Only soak tests use them.
-build/etcd/%/.built: test/differential/etcd/%/go.mod test/differential/etcd/%/go.sum
+build/etcd/%/.built: test/external/differential/etcd/%/go.mod test/external/differential/etcd/%/go.sum
 	go build -C $(<D) -o $(CURDIR)/$(@D)/etcd go.etcd.io/etcd/server/v3
 	go build -C $(<D) -o $(CURDIR)/$(@D)/etcdutl go.etcd.io/etcd/etcdutl/v3
 	@touch $@
 
-interop: $(if $(if $(FILES),$(filter test/differential/%.soak.test.ts,$(FILES)),$(SYNOD_EXHAUSTIVE)),build/etcd/3.5/.built build/etcd/3.6/.built)
+interop: $(if $(if $(FILES),$(filter test/external/differential/%.soak.test.ts,$(FILES)),$(SYNOD_EXHAUSTIVE)),build/etcd/3.5/.built build/etcd/3.6/.built)
 
-build/interop/.built: $(filter-out %.ts test/interop/package-tools/%,$(call files_below,test/interop)) | build/go/.built build/interop/.shared
-	cd test/interop/go && go build -o $(CURDIR)/build/interop/client .
-	cd test/interop/etcd && go build -o $(CURDIR)/build/interop/etcd/client . && \
+build/interop/.built: $(filter-out %.ts test/external/interop/package-tools/%,$(call files_below,test/external/interop)) | build/go/.built build/interop/.shared
+	cd test/external/interop/go && go build -o $(CURDIR)/build/interop/client .
+	cd test/external/interop/etcd && go build -o $(CURDIR)/build/interop/etcd/client . && \
 	  go build -o $(CURDIR)/build/interop/etcd/etcdctl go.etcd.io/etcd/etcdctl/v3
 	ln -sf ../../go/etcd ../../go/etcdutl $(@D)/etcd/
-	mvn --quiet --file test/interop/java dependency:copy-dependencies -DoutputDirectory=$(CURDIR)/build/interop/java/lib
-	javac -cp 'build/interop/java/lib/*' -d build/interop/java/classes test/interop/java/src/*.java
+	mvn --quiet --file test/external/interop/java dependency:copy-dependencies -DoutputDirectory=$(CURDIR)/build/interop/java/lib
+	javac -cp 'build/interop/java/lib/*' -d build/interop/java/classes test/external/interop/java/src/*.java
 	GOBIN=$(CURDIR)/build/interop go install github.com/summerwind/h2spec/cmd/h2spec@v2.2.1+incompatible
 	GOBIN=$(CURDIR)/build/interop/grpc go install google.golang.org/grpc/interop/client@v1.85.0
 	python3 -m venv build/interop/venv
-	build/interop/venv/bin/$(PIP_INSTALL) test/interop/python/requirements.txt
+	build/interop/venv/bin/$(PIP_INSTALL) test/external/interop/python/requirements.txt
 	@touch $@
 
 interop: build-tests build/interop/.built ## call clusters from other languages, and compare them with etcd; needs Go, Python 3, Maven, curl, nginx, haproxy and etcdctl 3.4
 	@$(call run_tests,$(MOCHA) --jobs 2,$(call tests_in,interop))
 
-build/apps/.built: test/apps/requirements.txt
+build/apps/.built: test/external/apps/requirements.txt
 	python3 -m venv $(@D)/venv
 	$(@D)/venv/bin/$(PIP_INSTALL) $<
 	@touch $@
@@ -233,8 +233,8 @@ build/apps/bucket/.built:
 	micromamba create --quiet --yes --prefix $(CURDIR)/$(@D)/newest --channel conda-forge rclone=1.73.3 seaweedfs=4.18
 	@touch $@
 
-build/envtest/suite: $(wildcard test/apps/release/envtest/*)
-	go build -C test/apps/release/envtest -o $(CURDIR)/$@ .
+build/envtest/suite: $(wildcard test/external/apps/release/envtest/*)
+	go build -C test/external/apps/release/envtest -o $(CURDIR)/$@ .
 	@touch $@
 
 # kubeadm's command line has fixed ports, so Kubernetes gets a network of its own.
@@ -242,7 +242,7 @@ apps: build-tests build/interop/.built build/apps/.built build/apps/bucket/.buil
 	@$(ISOLATED) $(MOCHA) --jobs 1 $(call tests_in,apps-isolated)
 	@$(MOCHA) --jobs 2 $(call tests_in,apps)
 
-build/lab/.built: test/deploy/lab/build-roots.sh
+build/lab/.built: test/system/deploy/lab/build-roots.sh
 	$< $(@D)
 	@touch $@
 
@@ -250,7 +250,7 @@ build/lab/.built: test/deploy/lab/build-roots.sh
 .PHONY: deploy-test
 deploy-test: build-tests release build/lab/.built build/go/.built build/apps/kubernetes/.built ## run the release under systemd, podman and kubeadm; needs root, debootstrap, Go and micromamba
 	@failed=0; for file in $(if $(TEST),$(NAMED_TESTS),$(call tests_in,deploy)); do \
-	  test/deploy/lab/run.sh build/node/bin/node $(BIN)/mocha --bail --exit "$$file" || failed=1; done; exit $$failed
+	  test/system/deploy/lab/run.sh build/node/bin/node $(BIN)/mocha --bail --exit "$$file" || failed=1; done; exit $$failed
 
 .PHONY: test-machines
 test-machines: build-tests ## take fresh copies through make run and make test on other Node.js versions, on arm64, and with users' habits; ROWS= selects
@@ -271,13 +271,13 @@ sim-long: build ## simulate 20,000 seeds in parts; continues where it was interr
 	$(call sim_group_seeds,$(LONG_SEEDS),--record build/sim/parts.jsonl)
 
 mutants: build-tests ## break one rule after the other, and check that the simulator notices
-	node build/test/mutants/run.js $(addprefix --folder=,$(FOLDERS)) $(ARGS)
+	node build/test/correctness/mutants/run.js $(addprefix --folder=,$(FOLDERS)) $(ARGS)
 
 fuzz: build-tests ## send random messages to all services of a cluster; SEED=, COUNT=, ENGINE= or ARGS=--help
-	node build/test/fuzz/run.js $(FUZZ_FLAGS) $(ARGS)
+	node build/test/system/fuzz/run.js $(FUZZ_FLAGS) $(ARGS)
 
 stress: build-tests ## drive real replicas with a small heap hard; ARGS=--help
-	node build/test/stress/run.js $(ARGS)
+	node build/test/system/stress/run.js $(ARGS)
 
 # The rest of a command runs on the Node.js of the release, with its bytecode. The exit restores the bytecode of the usual one.
 on_release_node = trap "PATH='$$PATH' $(MAKE) --silent code-cache" EXIT; PATH=$(CURDIR)/build/node/bin:$$PATH; $(MAKE) --silent code-cache &&
@@ -293,7 +293,7 @@ endurance: build-tests node ## check for an hour that memory, descriptors and fi
 
 .PHONY: test-bench
 test-bench: build-tests build/go/.built ## check that each row of the benchmark can be measured; run it alone
-	$(BIN)/mocha build/test/bench/all-rows.soak.test.js
+	$(BIN)/mocha build/test/tooling/bench/all-rows.soak.test.js
 
 typecheck: dependencies ## check the types
 	for project in . src/page/browser src/diagram/browser; do $(TSC) --noEmit -p $$project || exit; done

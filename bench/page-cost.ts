@@ -3,8 +3,8 @@ import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Clerk } from '../src/client/clerk.js';
 import type { StoreQuery } from '../src/page/protocol.js';
-import { killCommands } from '../test/processes/command.js';
-import { devCluster } from '../test/processes/dev-cluster.js';
+import { killCommands } from '../test/system/processes/command.js';
+import { devCluster } from '../test/system/processes/dev-cluster.js';
 import { freePorts } from '../test/support/free-ports.js';
 import { cpuSeconds } from './systems/usage.js';
 

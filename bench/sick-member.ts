@@ -7,7 +7,7 @@
  * Without a checkout of Synod, it measures etcd.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { RoutedHosts } from '../test/linux/network.js';
+import { RoutedHosts } from '../test/system/linux/network.js';
 import { leaderOf } from './load/member-client.js';
 import { formatted } from './report.js';
 import { ailments } from './sick-member/ailments.js';

@@ -1,7 +1,7 @@
 import { Clerk } from '../src/client/clerk.js';
 import { defaultElectionTimeoutMs } from '../src/bootstrap/defaults.js';
 import { puts, range, reads, remove, txn } from '../test/api/etcd/etcd-client.js';
-import { flaggedCluster, ids, type FlaggedCluster } from '../test/processes/flagged-cluster.js';
+import { flaggedCluster, ids, type FlaggedCluster } from '../test/system/processes/flagged-cluster.js';
 import { hangLimitMs } from '../test/support/run-settings.js';
 
 const keysPerTransaction = 125;

@@ -107,7 +107,7 @@ function copyEtcdctl(folder) {
 function addEtcdctl() {
   if (!upstreamNode) return copyEtcdctl('build/etcdctl');
   // Unlike `go version`, this also fails if Go is too old for the module.
-  if (!succeeds('go', ['list', '-m'], { cwd: 'test/interop/etcd' }))
+  if (!succeeds('go', ['list', '-m'], { cwd: 'test/external/interop/etcd' }))
     return console.error('The archive has no etcdctl, because Go is not installed or is too old.');
   run(process.execPath, ['release/etcdctl.js', scratch, architecture]);
   copyEtcdctl(scratch);

@@ -7,7 +7,7 @@ import { licenseFilesIn, noticeOf, run } from './tools.js';
 const [folder = 'build/etcdctl', architecture = ''] = process.argv.slice(2);
 const program = 'go.etcd.io/etcd/etcdctl/v3';
 const env = { ...process.env, CGO_ENABLED: '0', GOOS: 'linux', GOARCH: architecture };
-const go = (...words) => run('go', words, { cwd: 'test/interop/etcd', env });
+const go = (...words) => run('go', words, { cwd: 'test/external/interop/etcd', env });
 
 function moduleNotice(line) {
   const [title, source] = line.split('\t');

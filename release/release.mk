@@ -8,7 +8,7 @@ export NODE_DIR
 release: build $(if $(NODE_DIR),,node build/etcdctl/etcdctl) ## write the archive to build/release, with the Node.js in NODE_DIR=; without it, needs Go, micromamba and readelf
 	node release/archive.js "$$NODE_DIR"
 
-build/etcdctl/etcdctl: test/interop/etcd/go.mod release/etcdctl.js release/tools.js
+build/etcdctl/etcdctl: test/external/interop/etcd/go.mod release/etcdctl.js release/tools.js
 	node release/etcdctl.js
 	@touch $@
 
@@ -18,7 +18,7 @@ build/node/bin/node: release/node-packages.txt release/node.js release/tools.js
 	@command -v micromamba > /dev/null || { echo 'micromamba is not installed; without it, make release needs NODE_DIR (see docs/start/install.md).' >&2; exit 1; }
 	node release/node.js
 
-# test/apps/release has no network. It builds an archive with the oldest supported Node.js, and with Debian's version of npm.
+# test/external/apps/release has no network. It builds an archive with the oldest supported Node.js, and with Debian's version of npm.
 apps: build/apps/upstream/.built
 
 build/apps/upstream/.built: release/release.mk

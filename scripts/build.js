@@ -47,7 +47,7 @@ const tests = {
   project: 'tsconfig.test.json',
   sources: () => ['test', 'bench'].flatMap(filesBelow).filter((path) => path.endsWith('.ts')),
   outputs: ['build/test', 'build/bench'],
-  program: 'build/test/scenarios/durability/replica-main.js',
+  program: 'build/test/correctness/scenarios/durability/replica-main.js',
 };
 
 const requested = flags.tests ? [product, tests] : [product];

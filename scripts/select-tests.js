@@ -49,25 +49,31 @@ function isLeftOut(file) {
 
 /** A file belongs to the first tier that it matches. The folders in `first` are slow, so they start early, and fast files fill the end. */
 const tiers = {
-  compat: { matches: beginsWith('compatibility/releases/') },
-  'apps-isolated': { matches: beginsWith('apps/bucket/ apps/kubernetes/ apps/release/') },
-  apps: { matches: beginsWith('apps/') },
-  deploy: { matches: beginsWith('deploy/') },
-  machines: { matches: beginsWith('machines/') },
-  'all-rows': { matches: beginsWith('bench/all-rows.') },
-  docs: { matches: beginsWith('linux/docs/') },
-  linux: { matches: beginsWith('linux/') },
+  compat: { matches: beginsWith('external/compatibility/releases/') },
+  'apps-isolated': {
+    matches: beginsWith('external/apps/bucket/ external/apps/kubernetes/ external/apps/release/'),
+  },
+  apps: { matches: beginsWith('external/apps/') },
+  deploy: { matches: beginsWith('system/deploy/') },
+  machines: { matches: beginsWith('system/machines/') },
+  'all-rows': { matches: beginsWith('tooling/bench/all-rows.') },
+  docs: { matches: beginsWith('system/linux/docs/') },
+  linux: { matches: beginsWith('system/linux/') },
   page: { matches: beginsWith('page/') },
-  interop: { matches: beginsWith('interop/ differential/'), first: 'interop/' },
+  interop: { matches: beginsWith('external/interop/ external/differential/'), first: 'external/interop/' },
   labs: {
     matches: (file) => /^test\/scenarios\/(omnipaxos|primary-backup|kvpaxos|paxos|view)\//.test(file),
-    first: 'scenarios/omnipaxos/',
+    first: 'correctness/scenarios/omnipaxos/',
   },
   real: {
-    matches: (file) => beginsWith('scenarios/ processes/')(file) || /\.real(\.soak)?\.test\.ts$/.test(file),
-    first: 'compatibility/ scenarios/ processes/',
+    matches: (file) =>
+      beginsWith('correctness/scenarios/ system/processes/')(file) || /\.real(\.soak)?\.test\.ts$/.test(file),
+    first: 'external/compatibility/ correctness/scenarios/ system/processes/',
   },
-  deterministic: { matches: () => true, first: 'sim/ contract/ check/ state/snapshot/ engines/ storage/' },
+  deterministic: {
+    matches: () => true,
+    first: 'sim/ correctness/contract/ check/ state/snapshot/ engines/ storage/',
+  },
 };
 
 const tierOf = (file) => Object.keys(tiers).find((name) => tiers[name].matches(file));

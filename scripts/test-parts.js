@@ -3,18 +3,20 @@
  * belongs to the first part that matches it.
  */
 export const parts = {
-  // The files of storage, and the two longest of processes/, run here, where there is time for them.
-  shards: `scenarios/shards/ api/shards/ state/shards/ sim/shards sim/group- sim/balancing cli/shards processes/group-
-    processes/dev-groups processes/large-backups processes/long-keys compatibility/ backup/ storage/`,
-  labs: 'scenarios/ sim/ contract/ engines/',
-  processes: 'processes/',
-  system: 'linux/ page/',
+  // The files of storage, and the two longest of system/processes/, run here, where there is time for them.
+  shards: `correctness/scenarios/shards/ api/shards/ state/shards/ sim/shards sim/group- sim/balancing cli/shards system/processes/group-
+    system/processes/dev-groups system/processes/large-backups system/processes/long-keys external/compatibility/ backup/ storage/`,
+  labs: 'correctness/scenarios/ sim/ correctness/contract/ engines/',
+  processes: 'system/processes/',
+  system: 'system/linux/ page/',
   // These run against each version of etcd.
-  moves: 'differential/fence-holes- differential/way-back- differential/gaps. differential/moves/',
-  etcd: 'differential/',
-  units: `api/ bench/ bootstrap/ check/ cli/ client/ conformance/ etcd-data/ examples/ fuzz/ gateway/ grpc-server/ interop/ mutants/ nodejs/
-    replica/ replicated-log/ rpc/ runtime/ scripts/ server/ state/ status/ stress/ tls/ trail/ clients-page. package. tidy.`,
+  moves:
+    'external/differential/fence-holes- external/differential/way-back- external/differential/gaps. external/differential/moves/',
+  etcd: 'external/differential/',
+  units: `api/ tooling/bench/ bootstrap/ check/ cli/ client/ external/conformance/ etcd-data/ tooling/examples/ system/fuzz/ gateway/ grpc-server/ external/interop/ correctness/mutants/ nodejs/
+    replica/ replicated-log/ rpc/ runtime/ tooling/scripts/ server/ state/ status/ system/stress/ tls/ trail/ clients-page. package. tidy.`,
 };
 
 /** `make apps`, `make deploy-test`, `make test-machines`, `make compat` and `make test-bench` run these. */
-export const ownTargets = 'apps/ deploy/ machines/ compatibility/releases/ bench/all-rows.soak.test.';
+export const ownTargets =
+  'external/apps/ system/deploy/ system/machines/ external/compatibility/releases/ tooling/bench/all-rows.soak.test.';

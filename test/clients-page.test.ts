@@ -9,7 +9,7 @@ describe('docs/develop/clients.md', () => {
     const page = readFileSync('docs/develop/clients.md', 'utf8');
     const links = [...page.matchAll(/\]\(\.\.\/\.\.\/(examples\/retries\/[^)]+)\)/g)];
     expect(links.map(([, path]) => readFileSync(path!, 'utf8'))).to.deep.equal(
-      programs.map((path) => readFileSync(`test/interop/${path}`, 'utf8')),
+      programs.map((path) => readFileSync(`test/external/interop/${path}`, 'utf8')),
     );
   });
 });

@@ -11,7 +11,7 @@ import {
   type WatchRequest,
 } from '../../gen/etcdserverpb/rpc.js';
 import { compareNumber, put, puts, reads, txn } from '../../test/api/etcd/etcd-client.js';
-import { Connection, Rejection } from '../../test/stress/connection.js';
+import { Connection, Rejection } from '../../test/system/stress/connection.js';
 import { noCounts, type Counts } from './growth.js';
 
 const updatesPerSecond = 150;

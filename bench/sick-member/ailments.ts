@@ -1,5 +1,5 @@
 import type { ChildProcess } from 'node:child_process';
-import type { RoutedHosts } from '../../test/linux/network.js';
+import type { RoutedHosts } from '../../test/system/linux/network.js';
 import type { System } from '../systems/system.js';
 import type { Workspace } from '../systems/workspace.js';
 

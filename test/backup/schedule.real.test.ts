@@ -5,7 +5,7 @@ import { KVService } from '../../gen/etcdserverpb/rpc.js';
 import { loadSnapshot } from '../../src/backup/restore/load.js';
 import { startReplica } from '../../src/server/start-replica.js';
 import { put } from '../api/etcd/etcd-client.js';
-import { temporaryDirectory } from '../processes/temporary-directory.js';
+import { temporaryDirectory } from '../system/processes/temporary-directory.js';
 import { untilAllServe } from '../support/all-serve.js';
 import { freePorts } from '../support/free-ports.js';
 import { startLocalCluster } from '../support/local-cluster.js';

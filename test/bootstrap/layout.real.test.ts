@@ -23,7 +23,7 @@ import { runReplica } from '../../src/server/start-replica.js';
 import { defaultSessionParameters } from '../../src/state/limits.js';
 import { writeChecksummedFile } from '../../src/storage/checksummed-file.js';
 import { put, range } from '../api/etcd/etcd-client.js';
-import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
+import { temporaryDirectory, type TemporaryDirectory } from '../system/processes/temporary-directory.js';
 import { freePorts } from '../support/free-ports.js';
 import { rejection } from '../support/rejection.js';
 import { hangLimitMs } from '../support/run-settings.js';

@@ -6,7 +6,7 @@ import { listFiles, suffixes } from '../../src/backup/archive/names.js';
 import { encodeRecord, recordsIn } from '../../src/backup/archive/records.js';
 import { put, range } from '../api/etcd/etcd-client.js';
 import { etcdAt } from '../api/shards/three-groups.js';
-import { temporaryDirectory } from '../processes/temporary-directory.js';
+import { temporaryDirectory } from '../system/processes/temporary-directory.js';
 import { archivedThrough } from '../backup/archive/archived-cluster.js';
 import { Groups } from '../support/groups.js';
 import { runClient } from '../support/run-client.js';

@@ -8,7 +8,7 @@ import { givenFlags } from '../../src/cli/engine-flags.js';
 import { serverOf, type ServeFlags } from '../../src/cli/serve/command.js';
 import { put } from '../api/etcd/etcd-client.js';
 import { eventually } from '../api/shards/three-groups.js';
-import { temporaryDirectory } from '../processes/temporary-directory.js';
+import { temporaryDirectory } from '../system/processes/temporary-directory.js';
 import { Groups } from '../support/groups.js';
 import { runClient } from '../support/run-client.js';
 import { callAt, enableAuth, passwordOf } from '../support/users.js';

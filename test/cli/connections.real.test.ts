@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { hashToken } from '../../src/api/access/policy.js';
 import { applyConnections } from '../../src/cli/config/connections.js';
 import { synodProgram } from '../../src/cli/program.js';
-import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
+import { temporaryDirectory, type TemporaryDirectory } from '../system/processes/temporary-directory.js';
 import { startLocalCluster } from '../support/local-cluster.js';
 import { TestProcess } from '../support/process.js';
 import { leafCommands } from './command-tree.js';

@@ -6,7 +6,7 @@ import { CommandFailure } from '../../src/cli/errors.js';
 import { configOf } from '../../src/cli/etcd/config.js';
 import { readSettings } from '../../src/cli/etcd/settings.js';
 import { restrictTls } from '../../src/cli/etcd/tls.js';
-import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
+import { temporaryDirectory, type TemporaryDirectory } from '../system/processes/temporary-directory.js';
 import { rejection } from '../support/rejection.js';
 
 let directory: TemporaryDirectory;

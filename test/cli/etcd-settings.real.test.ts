@@ -6,7 +6,7 @@ import { configOf } from '../../src/cli/etcd/config.js';
 import { readSettings } from '../../src/cli/etcd/settings.js';
 import { startFailure } from '../../src/cli/serve/failure.js';
 import { DirectoryMismatch } from '../../src/replica/directory/identity.js';
-import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
+import { temporaryDirectory, type TemporaryDirectory } from '../system/processes/temporary-directory.js';
 import { rejection } from '../support/rejection.js';
 
 describe('the settings of synod etcd', () => {

@@ -9,7 +9,7 @@ import { startReplica } from '../../src/server/start-replica.js';
 import { defragmentDirectory } from '../../src/server/stopped-replica.js';
 import { NoSpaceError } from '../../src/storage/disk.js';
 import { put, range } from '../api/etcd/etcd-client.js';
-import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
+import { temporaryDirectory, type TemporaryDirectory } from '../system/processes/temporary-directory.js';
 import { untilAllServe } from '../support/all-serve.js';
 import { callAt, type CallMethod } from '../support/users.js';
 import { FakeTerminal, runCommandLine } from './fake-terminal.js';

@@ -1,8 +1,8 @@
 import { expect } from 'chai';
 import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { runCommand } from '../processes/command.js';
-import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
+import { runCommand } from '../system/processes/command.js';
+import { temporaryDirectory, type TemporaryDirectory } from '../system/processes/temporary-directory.js';
 import { startLocalCluster } from '../support/local-cluster.js';
 import { FakeTerminal, runCommandLine } from './fake-terminal.js';
 

@@ -5,7 +5,7 @@ import { exitCodes } from '../../src/cli/errors.js';
 import { nodeFiles } from '../../src/etcd-data/file.js';
 import { put } from '../api/etcd/etcd-client.js';
 import { etcdAt } from '../api/shards/three-groups.js';
-import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
+import { temporaryDirectory, type TemporaryDirectory } from '../system/processes/temporary-directory.js';
 import { archivedThrough, restore } from '../backup/archive/archived-cluster.js';
 import { Groups } from '../support/groups.js';
 import { runCommandLine, type CommandResult } from './fake-terminal.js';

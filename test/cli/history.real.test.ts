@@ -4,7 +4,7 @@ import { HistoryLines } from '../../src/cli/archive/history-lines.js';
 import { exitCodes } from '../../src/cli/errors.js';
 import { put, remove } from '../api/etcd/etcd-client.js';
 import { etcdAt } from '../api/shards/three-groups.js';
-import { temporaryDirectory } from '../processes/temporary-directory.js';
+import { temporaryDirectory } from '../system/processes/temporary-directory.js';
 import { archivedThrough } from '../backup/archive/archived-cluster.js';
 import { Groups } from '../support/groups.js';
 import { runClient } from '../support/run-client.js';

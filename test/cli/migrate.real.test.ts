@@ -6,7 +6,7 @@ import { importStepToWire } from '../../src/state/codec/administration-wire.js';
 import { KeyValueStateMachine } from '../../src/state/machine.js';
 import { latestVersion } from '../../src/state/versions.js';
 import { failure, put, range } from '../api/etcd/etcd-client.js';
-import { runCommand } from '../processes/command.js';
+import { runCommand } from '../system/processes/command.js';
 import { startLocalCluster, type LocalCluster } from '../support/local-cluster.js';
 import { callAt, enableAuth, passwordOf } from '../support/users.js';
 

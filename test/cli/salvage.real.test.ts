@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { incarnation, replicaId } from '../../src/replicated-log/ids.js';
 import { encodeBatch } from '../../src/replicated-log/wire.js';
 import { logRecord, type LogRecord } from '../../src/storage/wal/record.js';
-import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
+import { temporaryDirectory, type TemporaryDirectory } from '../system/processes/temporary-directory.js';
 import {
   decided,
   emptyDisk,

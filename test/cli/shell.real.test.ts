@@ -3,7 +3,7 @@ import { mkdtemp, readFile, rm, stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { splitWords } from '../../src/cli/shell/words.js';
-import { killCommands, runCommand, RunningCommand } from '../processes/command.js';
+import { killCommands, runCommand, RunningCommand } from '../system/processes/command.js';
 import { startLocalCluster, type LocalCluster } from '../support/local-cluster.js';
 import { runClient } from '../support/run-client.js';
 

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { join } from 'node:path';
 import { put, range, remove } from '../api/etcd/etcd-client.js';
 import { etcdAt } from '../api/shards/three-groups.js';
-import { temporaryDirectory } from '../processes/temporary-directory.js';
+import { temporaryDirectory } from '../system/processes/temporary-directory.js';
 import { archivedThrough } from '../backup/archive/archived-cluster.js';
 import { runProgram } from '../support/etcd-members.js';
 import { Groups } from '../support/groups.js';

@@ -4,7 +4,7 @@ import { UndoWriter } from '../../src/backup/undo/write.js';
 import { exitCodes } from '../../src/cli/errors.js';
 import { put, range, remove } from '../api/etcd/etcd-client.js';
 import { etcdAt, watchStream, withGroups } from '../api/shards/three-groups.js';
-import { temporaryDirectory } from '../processes/temporary-directory.js';
+import { temporaryDirectory } from '../system/processes/temporary-directory.js';
 import { archivedThrough } from '../backup/archive/archived-cluster.js';
 import { Groups } from '../support/groups.js';
 import { runClient } from '../support/run-client.js';

@@ -17,7 +17,7 @@ import { hangLimitMs } from '../support/run-settings.js';
 const noBytes = Buffer.alloc(0);
 const header = { ...ResponseHeader.decode(noBytes), clusterId: 1n, revision: 1n };
 
-// A real etcd shows these only with a certain timing; see test/interop/clerk.
+// A real etcd shows these only with a certain timing; see test/external/interop/clerk.
 describe('a clerk at a member of etcd', () => {
   let server: Server;
   let clerk: Clerk;

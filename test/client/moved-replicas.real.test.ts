@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Clerk, startReplica, type RunningReplica } from '../../src/index.js';
 import { peerAddressOf } from '../../src/server/addresses.js';
-import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
+import { temporaryDirectory, type TemporaryDirectory } from '../system/processes/temporary-directory.js';
 import { untilAllServe } from '../support/all-serve.js';
 import { freePorts } from '../support/free-ports.js';
 import { longTtlSeconds, withRenewals } from '../support/renewals.js';

@@ -4,7 +4,7 @@ import { Clerk, ClerkError, startReplica, type RunningReplica } from '../../src/
 import { peerAddressOf, peerPortOffset } from '../../src/server/addresses.js';
 import { restoreSnapshot } from '../../src/backup/restore/restore.js';
 import { saveSnapshot } from '../../src/backup/save.js';
-import { temporaryDirectory } from '../processes/temporary-directory.js';
+import { temporaryDirectory } from '../system/processes/temporary-directory.js';
 import { untilAllServe } from '../support/all-serve.js';
 import { freePorts } from '../support/free-ports.js';
 import { rejection } from '../support/rejection.js';

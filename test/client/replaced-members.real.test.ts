@@ -5,7 +5,7 @@ import { Clerk, startReplica, type RunningReplica } from '../../src/index.js';
 import { parseAddress } from '../../src/rpc/address.js';
 import { openChannel, unaryCall } from '../../src/rpc/channel.js';
 import { peerAddressOf } from '../../src/server/addresses.js';
-import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
+import { temporaryDirectory, type TemporaryDirectory } from '../system/processes/temporary-directory.js';
 import { untilAllServe } from '../support/all-serve.js';
 import { freePorts } from '../support/free-ports.js';
 import { hangLimitMs } from '../support/run-settings.js';

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { Clerk, ClerkError, startReplica, type RunningReplica } from '../../src/index.js';
 import { peerAddressOf } from '../../src/server/addresses.js';
 import { runCommandLine } from '../cli/fake-terminal.js';
-import { temporaryDirectory } from '../processes/temporary-directory.js';
+import { temporaryDirectory } from '../system/processes/temporary-directory.js';
 import { untilAllServe } from '../support/all-serve.js';
 import { freePorts } from '../support/free-ports.js';
 import { rejection } from '../support/rejection.js';

@@ -3,7 +3,7 @@ import { expect } from 'chai';
 import { writeFile } from 'node:fs/promises';
 import { connect } from 'node:net';
 import { join } from 'node:path';
-import { temporaryDirectory } from '../processes/temporary-directory.js';
+import { temporaryDirectory } from '../system/processes/temporary-directory.js';
 import { variantsOfRun } from '../support/exhaustive.js';
 import { startLocalCluster, type LocalCluster } from '../support/local-cluster.js';
 import { hangLimitMs } from '../support/run-settings.js';

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { cgroupLimitBytes } from '../../src/nodejs/cgroup.js';
-import { temporaryDirectory } from '../processes/temporary-directory.js';
+import { temporaryDirectory } from '../system/processes/temporary-directory.js';
 
 async function limitWith(cgroup: string, mounts: string, files: Record<string, string | number>) {
   const root = await temporaryDirectory();

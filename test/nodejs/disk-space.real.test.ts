@@ -3,7 +3,7 @@ import { promises } from 'node:fs';
 import { diskSpace } from '../../src/nodejs/disk-space.js';
 import { nodeDisk } from '../../src/nodejs/disk.js';
 import { isNearlyFull } from '../../src/nodejs/lmdb/file-check.js';
-import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
+import { temporaryDirectory, type TemporaryDirectory } from '../system/processes/temporary-directory.js';
 import { onPlatform } from '../support/platform.js';
 import { rejection } from '../support/rejection.js';
 import { withBuiltin } from '../support/replace-builtin.js';

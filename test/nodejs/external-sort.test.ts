@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { readdir } from 'node:fs/promises';
 import { ExternalSort } from '../../src/nodejs/external-sort.js';
-import { temporaryDirectory } from '../processes/temporary-directory.js';
+import { temporaryDirectory } from '../system/processes/temporary-directory.js';
 
 describe('an external sort', () => {
   for (const count of [0, 4, 5, 400])

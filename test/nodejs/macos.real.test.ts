@@ -9,7 +9,7 @@ import { nodeDisk } from '../../src/nodejs/disk.js';
 import { openLmdbTable } from '../../src/nodejs/lmdb/table.js';
 import { TableBatch, type Table } from '../../src/runtime/table.js';
 import { StorageFailure } from '../../src/storage/errors.js';
-import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
+import { temporaryDirectory, type TemporaryDirectory } from '../system/processes/temporary-directory.js';
 import { onPlatform } from '../support/platform.js';
 import { rejection } from '../support/rejection.js';
 import { withBuiltin } from '../support/replace-builtin.js';

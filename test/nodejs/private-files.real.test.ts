@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { readFile, stat, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { openDirectory } from '../../src/nodejs/directory.js';
-import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
+import { temporaryDirectory, type TemporaryDirectory } from '../system/processes/temporary-directory.js';
 
 describe('new files', () => {
   let parent: TemporaryDirectory;

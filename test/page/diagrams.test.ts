@@ -7,7 +7,7 @@ import { promisify } from 'node:util';
 import type { Page } from 'playwright-core';
 import { drawViolation } from '../../src/cli/sim/pages.js';
 import { simulate } from '../../src/sim/simulate.js';
-import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
+import { temporaryDirectory, type TemporaryDirectory } from '../system/processes/temporary-directory.js';
 import { ScriptedClient } from '../support/history-entries.js';
 import { accessibilityViolations, horizontalOverflow, useBrowser, type Tab } from './browser.js';
 import { itWhenExhaustive } from '../support/exhaustive.js';

@@ -3,7 +3,7 @@ import { ImportServiceService } from '../../gen/synod/admin/v1/admin.js';
 import { initialAuth } from '../../src/state/auth/auth.js';
 import { importStepToWire } from '../../src/state/codec/administration-wire.js';
 import type { ImportAction } from '../../src/state/import/steps.js';
-import { RunningCommand } from '../processes/command.js';
+import { RunningCommand } from '../system/processes/command.js';
 import { startLocalCluster } from '../support/local-cluster.js';
 import { callAt } from '../support/users.js';
 import { useBrowser } from './browser.js';

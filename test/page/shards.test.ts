@@ -1,8 +1,8 @@
 import { expect } from 'chai';
 import { Clerk } from '../../src/client/clerk.js';
-import { killCommands } from '../processes/command.js';
-import { devCluster } from '../processes/dev-cluster.js';
-import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
+import { killCommands } from '../system/processes/command.js';
+import { devCluster } from '../system/processes/dev-cluster.js';
+import { temporaryDirectory, type TemporaryDirectory } from '../system/processes/temporary-directory.js';
 import { freePorts } from '../support/free-ports.js';
 import { useBrowser } from './browser.js';
 import { click, inspectHeld, shows } from './live-page.js';

@@ -8,8 +8,8 @@ import { Clerk } from '../../src/index.js';
 import { unaryCall } from '../../src/rpc/channel.js';
 import { peerAddressOf } from '../../src/server/addresses.js';
 import { openPeerChannel } from '../../src/server/peer-channel.js';
-import { killCommands, RunningCommand } from '../processes/command.js';
-import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
+import { killCommands, RunningCommand } from '../system/processes/command.js';
+import { temporaryDirectory, type TemporaryDirectory } from '../system/processes/temporary-directory.js';
 import { freePorts } from '../support/free-ports.js';
 import { hangLimitMs } from '../support/run-settings.js';
 

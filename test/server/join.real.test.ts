@@ -6,7 +6,7 @@ import { Clerk, JoinError, OptionsError, startReplica, type RunningReplica } fro
 import { DirectoryMismatch } from '../../src/replica/directory/identity.js';
 import { silentLogger } from '../../src/runtime/logger.js';
 import { peerAddressOf } from '../../src/server/addresses.js';
-import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
+import { temporaryDirectory, type TemporaryDirectory } from '../system/processes/temporary-directory.js';
 import { EtcdClient } from '../api/etcd/etcd-client.js';
 import { FakeTerminal, runCommandLine } from '../cli/fake-terminal.js';
 import { freePorts } from '../support/free-ports.js';

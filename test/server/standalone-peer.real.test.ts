@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { makeOmnipaxosPeer, makePaxosPeer } from '../../src/index.js';
 import type { Disk } from '../../src/storage/disk.js';
 import { StorageFailure } from '../../src/storage/errors.js';
-import { waitUntil } from '../scenarios/wait-until.js';
+import { waitUntil } from '../correctness/scenarios/wait-until.js';
 import { hangLimitMs } from '../support/run-settings.js';
 
 /** A disk whose syncs of preallocated segments wait, and fail once the disk is broken. */

@@ -1,7 +1,7 @@
 import { execFile } from 'node:child_process';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
-import { commandPath } from '../processes/command.js';
+import { commandPath } from '../system/processes/command.js';
 import { freePorts } from './free-ports.js';
 import { TestProcess } from './process.js';
 import { hangLimitMs } from './run-settings.js';

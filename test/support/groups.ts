@@ -15,7 +15,7 @@ import type { CallError } from '../../src/rpc/call-error.js';
 import { unaryCall } from '../../src/rpc/channel.js';
 import { openClientChannel } from '../../src/rpc/client-channel.js';
 import { peerAddressOf } from '../../src/server/addresses.js';
-import { temporaryDirectory } from '../processes/temporary-directory.js';
+import { temporaryDirectory } from '../system/processes/temporary-directory.js';
 import { untilAllServe } from './all-serve.js';
 import { freePorts } from './free-ports.js';
 import { hangLimitMs } from './run-settings.js';

@@ -7,7 +7,7 @@ import { TrailServiceService } from '../../gen/synod/trail/v1/trail.js';
 import { OptionsError, startReplica } from '../../src/server/index.js';
 import { EtcdClient, failure, put, puts, range, remove, txn } from '../api/etcd/etcd-client.js';
 import { FakeTerminal, runCommandLine } from '../cli/fake-terminal.js';
-import { flaggedCluster, type FlaggedCluster } from '../processes/flagged-cluster.js';
+import { flaggedCluster, type FlaggedCluster } from '../system/processes/flagged-cluster.js';
 import { Groups } from '../support/groups.js';
 import { rejection } from '../support/rejection.js';
 import { runClient } from '../support/run-client.js';

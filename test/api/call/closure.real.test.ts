@@ -13,7 +13,7 @@ import { Listeners } from '../../../src/runtime/events.js';
 import { initialAdministration } from '../../../src/state/administration.js';
 import { importStepToWire } from '../../../src/state/codec/administration-wire.js';
 import type { ImportAction } from '../../../src/state/import/steps.js';
-import { watchOfData } from '../../stress/features/watches.js';
+import { watchOfData } from '../../system/stress/features/watches.js';
 import { startLocalCluster } from '../../support/local-cluster.js';
 import { rejection } from '../../support/rejection.js';
 import { hangLimitMs } from '../../support/run-settings.js';

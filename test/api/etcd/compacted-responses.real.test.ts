@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { temporaryDirectory, type TemporaryDirectory } from '../../processes/temporary-directory.js';
+import { temporaryDirectory, type TemporaryDirectory } from '../../system/processes/temporary-directory.js';
 import { startLocalCluster, type LocalCluster } from '../../support/local-cluster.js';
 import { EtcdClient, failure, put, puts, reads, removes, txn } from './etcd-client.js';
 

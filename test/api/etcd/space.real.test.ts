@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { startLocalCluster, type LocalCluster } from '../../support/local-cluster.js';
 import { hangLimitMs } from '../../support/run-settings.js';
 import { until } from '../../support/until.js';
-import { temporaryDirectory, type TemporaryDirectory } from '../../processes/temporary-directory.js';
+import { temporaryDirectory, type TemporaryDirectory } from '../../system/processes/temporary-directory.js';
 import { EtcdClient, put, range, remove } from './etcd-client.js';
 
 const quotaBytes = 16 * 2 ** 20;

@@ -5,8 +5,8 @@ import { SnapshotServiceService } from '../../../gen/synod/snapshot/v1/snapshot.
 import { exitCodes } from '../../../src/cli/errors.js';
 import { startReplica } from '../../../src/index.js';
 import { restoreSnapshot } from '../../../src/backup/restore/restore.js';
-import { backupFile, fixturesDirectory } from '../../compatibility/fixture.js';
-import { temporaryDirectory } from '../../processes/temporary-directory.js';
+import { backupFile, fixturesDirectory } from '../../external/compatibility/fixture.js';
+import { temporaryDirectory } from '../../system/processes/temporary-directory.js';
 import { untilAllServe } from '../../support/all-serve.js';
 import { freePorts } from '../../support/free-ports.js';
 import type { Groups } from '../../support/groups.js';

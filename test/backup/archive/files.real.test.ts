@@ -12,7 +12,7 @@ import { FileNames, listFiles, ownerOf, pathOf, suffixes } from '../../../src/ba
 import { encodeRecord } from '../../../src/backup/archive/records.js';
 import { realHost } from '../../../src/backup/host.js';
 import { runCommandLine } from '../../cli/fake-terminal.js';
-import { temporaryDirectory, type TemporaryDirectory } from '../../processes/temporary-directory.js';
+import { temporaryDirectory, type TemporaryDirectory } from '../../system/processes/temporary-directory.js';
 import { DrivenState, putting, transaction } from '../../state/driven-state.js';
 
 const owner = ownerOf('cluster', 1);

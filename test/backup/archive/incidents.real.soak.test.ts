@@ -7,7 +7,7 @@ import { Archive } from '../../../src/backup/archive/archive.js';
 import { put, range } from '../../api/etcd/etcd-client.js';
 import { etcdAt, eventually } from '../../api/shards/three-groups.js';
 import { runCommandLine } from '../../cli/fake-terminal.js';
-import { temporaryDirectory, type TemporaryDirectory } from '../../processes/temporary-directory.js';
+import { temporaryDirectory, type TemporaryDirectory } from '../../system/processes/temporary-directory.js';
 import { untilAllServe } from '../../support/all-serve.js';
 import { freePorts } from '../../support/free-ports.js';
 import { callAt, loggedIn } from '../../support/users.js';

@@ -9,7 +9,7 @@ import { FileNames, ownerOf, pathOf, suffixes } from '../../../src/backup/archiv
 import { PendingFrame } from '../../../src/backup/archive/pending.js';
 import { realHost } from '../../../src/backup/host.js';
 import { ReadView } from '../../../src/state/reads/read-view.js';
-import { temporaryDirectory, type TemporaryDirectory } from '../../processes/temporary-directory.js';
+import { temporaryDirectory, type TemporaryDirectory } from '../../system/processes/temporary-directory.js';
 import { DrivenState, putting, transaction } from '../../state/driven-state.js';
 import { restore } from './archived-cluster.js';
 

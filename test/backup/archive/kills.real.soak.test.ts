@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { seededRandom } from '../../../src/runtime/random.js';
 import { failure, puts, range, removes, txn } from '../../api/etcd/etcd-client.js';
-import { flaggedCluster } from '../../processes/flagged-cluster.js';
+import { flaggedCluster } from '../../system/processes/flagged-cluster.js';
 import { hangLimitMs, seed } from '../../support/run-settings.js';
 import { archivedThrough, contentOf, restore } from './archived-cluster.js';
 

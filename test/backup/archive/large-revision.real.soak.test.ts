@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { join } from 'node:path';
 import { Archive } from '../../../src/backup/archive/archive.js';
 import { put, puts, remove, txn } from '../../api/etcd/etcd-client.js';
-import { flaggedCluster } from '../../processes/flagged-cluster.js';
+import { flaggedCluster } from '../../system/processes/flagged-cluster.js';
 import { hangLimitMs } from '../../support/run-settings.js';
 import { archivedThrough } from './archived-cluster.js';
 

@@ -9,7 +9,7 @@ import { silentLogger } from '../../../src/runtime/logger.js';
 import { put, remove } from '../../api/etcd/etcd-client.js';
 import { etcdAt, eventually } from '../../api/shards/three-groups.js';
 import { FakeTerminal, runCommandLine } from '../../cli/fake-terminal.js';
-import { temporaryDirectory, type TemporaryDirectory } from '../../processes/temporary-directory.js';
+import { temporaryDirectory, type TemporaryDirectory } from '../../system/processes/temporary-directory.js';
 import { Groups } from '../../support/groups.js';
 import { hangLimitMs } from '../../support/run-settings.js';
 import { callAt } from '../../support/users.js';

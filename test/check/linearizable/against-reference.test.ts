@@ -5,7 +5,7 @@ import { checkLinearizable, type Violation } from '../../../src/check/linearizab
 import { Search } from '../../../src/check/linearizable/search.js';
 import { timedOperations } from '../../../src/check/linearizable/timed-operations.js';
 import type { Random } from '../../../src/runtime/random.js';
-import { randomFor, seed } from '../../scenarios/report.js';
+import { randomFor, seed } from '../../correctness/scenarios/report.js';
 import { ScriptedClient } from '../../support/history-entries.js';
 import { chainedHash } from '../../support/reference-fnv.js';
 import { mutateHistory, pick, randomLegalHistory } from './random-history.js';

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { HistoryError, type HistoryEntry } from '../../../src/check/history/history.js';
 import { checkLinearizable } from '../../../src/check/linearizable/linearizable.js';
-import { randomFor, seed } from '../../scenarios/report.js';
+import { randomFor, seed } from '../../correctness/scenarios/report.js';
 import { ScriptedClient } from '../../support/history-entries.js';
 import { mutateHistory, randomLegalHistory } from './random-history.js';
 

@@ -3,7 +3,7 @@ import type { HistoryEntry } from '../../../src/check/history/history.js';
 import type { CheckLimits } from '../../../src/check/linearizable/budget.js';
 import { checkLinearizable, type Verdict } from '../../../src/check/linearizable/linearizable.js';
 import type { Random } from '../../../src/runtime/random.js';
-import { randomFor, seed } from '../../scenarios/report.js';
+import { randomFor, seed } from '../../correctness/scenarios/report.js';
 import { randomLegalHistory, type RandomHistoryOptions } from './random-history.js';
 import { variantsOfRun } from '../../support/exhaustive.js';
 

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { noOperation, OperationList } from '../../../src/check/linearizable/candidates.js';
 import { SeenStates } from '../../../src/check/linearizable/seen-states.js';
 import { emptyState, missingState, StateTable } from '../../../src/check/linearizable/state-table.js';
-import { randomFor, seed } from '../../scenarios/report.js';
+import { randomFor, seed } from '../../correctness/scenarios/report.js';
 import { pick } from './random-history.js';
 
 describe('the state table', () => {

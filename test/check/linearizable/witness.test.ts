@@ -8,8 +8,8 @@ import { exhaustiveRules, Search } from '../../../src/check/linearizable/search.
 import { timedOperations } from '../../../src/check/linearizable/timed-operations.js';
 import { matchesWitnessOrder, type WitnessOrder } from '../../../src/check/linearizable/witness.js';
 import type { WriteOperation } from '../../../src/state/operation.js';
-import { shuffled } from '../../scenarios/random-choices.js';
-import { randomFor, seed } from '../../scenarios/report.js';
+import { shuffled } from '../../correctness/scenarios/random-choices.js';
+import { randomFor, seed } from '../../correctness/scenarios/report.js';
 import { ScriptedClient } from '../../support/history-entries.js';
 import { mutateHistory, randomLegalHistory } from './random-history.js';
 import { isLinearizable } from './reference-checker.js';

@@ -6,7 +6,7 @@ import type { CallLimits } from '../../../src/client/calls/retry-loop.js';
 import type { WriteOperation } from '../../../src/state/operation.js';
 import { Store } from '../../../src/state/legacy/store.js';
 import { seededRandom } from '../../../src/runtime/random.js';
-import { randomFor, seed } from '../../scenarios/report.js';
+import { randomFor, seed } from '../../correctness/scenarios/report.js';
 import { FakeClock } from '../../support/fake-clock.js';
 
 const gaveUp = (outcome: 'unknown' | 'not-executed', kind: 'timed-out' | 'aborted' = 'timed-out') =>

@@ -10,7 +10,7 @@ import type { Operation, WriteOperation } from '../../../src/state/operation.js'
 import { Store } from '../../../src/state/legacy/store.js';
 import { operationProblem } from '../../../src/state/validate.js';
 import { seededRandom } from '../../../src/runtime/random.js';
-import { randomFor, seed } from '../../scenarios/report.js';
+import { randomFor, seed } from '../../correctness/scenarios/report.js';
 
 const prefix = 'some/';
 const workloadOf = (client: string, keyCount: number, name = client): Workload =>

@@ -6,7 +6,7 @@ import { silentLogger, type Logger } from '../../../src/runtime/logger.js';
 import type { RunningReplica } from '../../../src/server/services/client-services.js';
 import { runReplica } from '../../../src/server/start-replica.js';
 import { eventually } from '../../api/shards/three-groups.js';
-import { temporaryDirectory, type TemporaryDirectory } from '../../processes/temporary-directory.js';
+import { temporaryDirectory, type TemporaryDirectory } from '../../system/processes/temporary-directory.js';
 import { untilAllServe } from '../../support/all-serve.js';
 import { freePorts } from '../../support/free-ports.js';
 import { startLocalCluster } from '../../support/local-cluster.js';

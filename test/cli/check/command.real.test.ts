@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { parseHistory } from '../../../src/check/history/json-lines.js';
 import { checkLinearizable } from '../../../src/check/linearizable/linearizable.js';
 import type { CheckReport } from '../../../src/cli/check/report.js';
-import { temporaryDirectory, type TemporaryDirectory } from '../../processes/temporary-directory.js';
+import { temporaryDirectory, type TemporaryDirectory } from '../../system/processes/temporary-directory.js';
 import { freePorts } from '../../support/free-ports.js';
 import { lyingStore, type Lie, type LyingStore } from '../../support/lying-store.js';
 import { hangLimitText, runClient } from '../../support/run-client.js';

@@ -5,7 +5,7 @@ import type { StoreLoadResult } from '../../../src/check/versioned/load.js';
 import { checkHistory, checkInThread, type CheckVerdict } from '../../../src/cli/check/verdict.js';
 import { createCheckReport, formatCheckReport, writeCheckFiles } from '../../../src/cli/check/report.js';
 import { createCheckPlan, type CheckFlags, type CheckPlan } from '../../../src/cli/check/plan.js';
-import { temporaryDirectory } from '../../processes/temporary-directory.js';
+import { temporaryDirectory } from '../../system/processes/temporary-directory.js';
 import { FakeClock } from '../../support/fake-clock.js';
 import { ScriptedClient } from '../../support/history-entries.js';
 import { runCommandLine } from '../fake-terminal.js';

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { PassThrough } from 'node:stream';
 import { Clerk } from '../../../src/client/clerk.js';
-import { killCommands, runCommand, RunningCommand } from '../../processes/command.js';
+import { killCommands, runCommand, RunningCommand } from '../../system/processes/command.js';
 import { freePorts } from '../../support/free-ports.js';
 import { startLocalCluster, type LocalCluster } from '../../support/local-cluster.js';
 import { hangLimitFlags } from '../../support/run-client.js';

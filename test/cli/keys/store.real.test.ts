@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { killCommands, runCommand, RunningCommand } from '../../processes/command.js';
+import { killCommands, runCommand, RunningCommand } from '../../system/processes/command.js';
 import { startLocalCluster, type LocalCluster } from '../../support/local-cluster.js';
 import { hangLimitFlags } from '../../support/run-client.js';
 import { hangLimitMs } from '../../support/run-settings.js';

@@ -5,7 +5,7 @@ import { minSeedsForCoverage } from '../../../src/sim/coverage.js';
 import { describeFault } from '../../../src/sim/faults/fault.js';
 import { drawPlan } from '../../../src/sim/plan.js';
 import type { Outcome, RunOptions } from '../../../src/sim/simulate.js';
-import { temporaryDirectory } from '../../processes/temporary-directory.js';
+import { temporaryDirectory } from '../../system/processes/temporary-directory.js';
 import { outcomeOf } from '../../sim/outcomes.js';
 import { resultOf } from '../../sim/seed-results.js';
 import { ScriptedClient } from '../../support/history-entries.js';

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { join } from 'node:path';
 import type { SimFlags } from '../../../src/cli/sim/plan.js';
-import { temporaryDirectory } from '../../processes/temporary-directory.js';
+import { temporaryDirectory } from '../../system/processes/temporary-directory.js';
 import { outcomeOf } from '../../sim/outcomes.js';
 import { expectDocumented } from '../interface-page.js';
 import { SimHarness } from './sim-harness.js';

@@ -3,7 +3,7 @@ import { appendFile, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { CommandFailure } from '../../../src/cli/errors.js';
 import { readSourceRevision } from '../../../src/cli/sim/record.js';
-import { temporaryDirectory, type TemporaryDirectory } from '../../processes/temporary-directory.js';
+import { temporaryDirectory, type TemporaryDirectory } from '../../system/processes/temporary-directory.js';
 import { outcomeOf } from '../../sim/outcomes.js';
 import type { CommandResult } from '../fake-terminal.js';
 import { SimHarness } from './sim-harness.js';

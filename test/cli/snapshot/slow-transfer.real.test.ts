@@ -5,7 +5,7 @@ import { realClock } from '../../../src/nodejs/clock.js';
 import { parseAddress } from '../../../src/rpc/address.js';
 import { openChannel, streamCall } from '../../../src/rpc/channel.js';
 import { serveReplyStream } from '../../../src/rpc/handlers.js';
-import { temporaryDirectory } from '../../processes/temporary-directory.js';
+import { temporaryDirectory } from '../../system/processes/temporary-directory.js';
 import { FakeClock } from '../../support/fake-clock.js';
 import { startLocalCluster } from '../../support/local-cluster.js';
 import { hangLimitText } from '../../support/run-client.js';

@@ -11,7 +11,7 @@ import {
   type RunningOmnipaxosPeer,
 } from '../../../src/index.js';
 import { DirectoryMismatch } from '../../../src/replica/directory/identity.js';
-import { waitUntil } from '../../scenarios/wait-until.js';
+import { waitUntil } from '../../correctness/scenarios/wait-until.js';
 import { rejection } from '../../support/rejection.js';
 import { hangLimitMs } from '../../support/run-settings.js';
 

@@ -9,7 +9,7 @@ import type { ServerPing } from '../../../src/engines/primary-backup/messages.js
 import { ViewMembership } from '../../../src/engines/primary-backup/role.js';
 import { ViewStateMachine } from '../../../src/engines/primary-backup/view-state-machine.js';
 import type { Random } from '../../../src/runtime/random.js';
-import { randomFor, seed } from '../../scenarios/report.js';
+import { randomFor, seed } from '../../correctness/scenarios/report.js';
 
 const deadPings = 5;
 const rounds = 1500;

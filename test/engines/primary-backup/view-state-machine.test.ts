@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { serverAddress, serverIncarnation } from '../../../src/engines/primary-backup/ids.js';
 import { ViewStateMachine, type View } from '../../../src/engines/primary-backup/view-state-machine.js';
 import type { Random } from '../../../src/runtime/random.js';
-import { randomFor, seed } from '../../scenarios/report.js';
+import { randomFor, seed } from '../../correctness/scenarios/report.js';
 
 const deadPings = 5;
 

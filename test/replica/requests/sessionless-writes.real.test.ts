@@ -1,9 +1,9 @@
 import { expect } from 'chai';
 import { CallError } from '../../../src/rpc/call-error.js';
 import { seededRandom } from '../../../src/runtime/random.js';
-import { KvpaxosCluster } from '../../scenarios/kvpaxos/cluster.js';
-import { ownStream } from '../../scenarios/random-choices.js';
-import { seed } from '../../scenarios/report.js';
+import { KvpaxosCluster } from '../../correctness/scenarios/kvpaxos/cluster.js';
+import { ownStream } from '../../correctness/scenarios/random-choices.js';
+import { seed } from '../../correctness/scenarios/report.js';
 import { RawClient } from '../../support/raw-client.js';
 import { hangLimitMs } from '../../support/run-settings.js';
 

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { nodeDisk } from '../../../src/nodejs/disk.js';
 import { StorageFailure } from '../../../src/storage/errors.js';
-import { temporaryDirectory } from '../../processes/temporary-directory.js';
+import { temporaryDirectory } from '../../system/processes/temporary-directory.js';
 import { putting, transaction } from '../../state/driven-state.js';
 import { PairedStates } from './paired-states.js';
 import { receive } from './received-rows.js';

@@ -7,7 +7,7 @@ import { nodeDisk } from '../../../src/nodejs/disk.js';
 import { rowsOf, TableBatch, type Table } from '../../../src/runtime/table.js';
 import { NoSpaceError } from '../../../src/storage/disk.js';
 import { StorageFailure } from '../../../src/storage/errors.js';
-import { temporaryDirectory, type TemporaryDirectory } from '../../processes/temporary-directory.js';
+import { temporaryDirectory, type TemporaryDirectory } from '../../system/processes/temporary-directory.js';
 
 const keys = Array.from({ length: 1000 }, (_, number) => `key ${1000 + number}`);
 

@@ -6,7 +6,7 @@ import { expect } from 'chai';
 import fc from 'fast-check';
 import { openLmdbTable } from '../../../src/nodejs/lmdb/table.js';
 import { partLimitBytes, rowsOf, TableBatch, type Table } from '../../../src/runtime/table.js';
-import { temporaryDirectory } from '../../processes/temporary-directory.js';
+import { temporaryDirectory } from '../../system/processes/temporary-directory.js';
 import { isExhaustive } from '../../support/run-settings.js';
 
 const noise = createHash('shake256', { outputLength: 2 * partLimitBytes })

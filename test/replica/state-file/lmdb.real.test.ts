@@ -8,7 +8,7 @@ import { seededRandom } from '../../../src/runtime/random.js';
 import { ReadExpired, rowsOf, TableBatch, TableDamage } from '../../../src/runtime/table.js';
 import { SimulatedDisk } from '../../../src/sim/disk/disk.js';
 import type { Disk } from '../../../src/storage/disk.js';
-import { temporaryDirectory, type TemporaryDirectory } from '../../processes/temporary-directory.js';
+import { temporaryDirectory, type TemporaryDirectory } from '../../system/processes/temporary-directory.js';
 import { seed as runSeed } from '../../support/run-settings.js';
 import { RandomRun } from './random-run.js';
 

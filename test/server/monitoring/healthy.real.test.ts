@@ -7,7 +7,7 @@ import { LockService } from '../../../gen/v3lockpb/v3lock.js';
 import { Clerk } from '../../../src/client/clerk.js';
 import { CallCounters } from '../../../src/server/monitoring/call-counters.js';
 import { EtcdClient, failure, put } from '../../api/etcd/etcd-client.js';
-import { temporaryDirectory, type TemporaryDirectory } from '../../processes/temporary-directory.js';
+import { temporaryDirectory, type TemporaryDirectory } from '../../system/processes/temporary-directory.js';
 import { startLocalCluster, type LocalCluster } from '../../support/local-cluster.js';
 import { callOptions, RawClient } from '../../support/raw-client.js';
 import { hangLimitMs } from '../../support/run-settings.js';

@@ -5,7 +5,7 @@ import { hangLimitMs } from '../../support/run-settings.js';
 import { silentLogger } from '../../../src/runtime/logger.js';
 import { Monitoring } from '../../../src/server/monitoring/monitoring.js';
 import { until } from '../../support/until.js';
-import { killCommands, RunningCommand } from '../../processes/command.js';
+import { killCommands, RunningCommand } from '../../system/processes/command.js';
 import { startOtlpReceiver } from './otlp-receiver.js';
 
 describe('the variables of OpenTelemetry', () => {

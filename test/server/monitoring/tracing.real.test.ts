@@ -6,7 +6,7 @@ import { silentLogger } from '../../../src/runtime/logger.js';
 import { startPrimaryBackup } from '../../../src/server/start-primary-backup.js';
 import { startViewService } from '../../../src/server/start-view-service.js';
 import { EtcdClient } from '../../api/etcd/etcd-client.js';
-import { temporaryDirectory } from '../../processes/temporary-directory.js';
+import { temporaryDirectory } from '../../system/processes/temporary-directory.js';
 import { freePorts } from '../../support/free-ports.js';
 import { startLocalCluster } from '../../support/local-cluster.js';
 import { hangLimitMs } from '../../support/run-settings.js';

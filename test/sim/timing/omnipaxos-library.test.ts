@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { seededRandom } from '../../../src/runtime/random.js';
-import type { CutMode } from '../../scenarios/link-faults.js';
+import type { CutMode } from '../../correctness/scenarios/link-faults.js';
 import { isExhaustive, seed } from '../../support/run-settings.js';
 import { OmnipaxosPeers } from './omnipaxos-peers.js';
 
@@ -29,7 +29,7 @@ async function onClusters(serverCount: number, electionTimeoutMs: number, body: 
   }
 }
 
-/** The cuts of figure 5 in the OmniPaxos paper, which test/scenarios/omnipaxos/partial-connectivity.ts describes. */
+/** The cuts of figure 5 in the OmniPaxos paper, which test/correctness/scenarios/omnipaxos/partial-connectivity.ts describes. */
 const figures: readonly (readonly [string, number, Cut])[] = [
   ['5A', 5, (peers, _leader, hub) => peers.cut(peers.others(hub), peers.others(hub))],
   [

@@ -1,0 +1,107 @@
+import type { Client, Interceptor, MethodDefinition, status } from '@grpc/grpc-js';
+import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { GetRequest } from '../../../../gen/synod/kv/v1/kv.js';
+import type { InjectFault } from '../../../../src/grpc-server/call.js';
+import type { Call } from '../../../../src/rpc/call.js';
+import { openChannel, unaryCall } from '../../../../src/rpc/channel.js';
+import { serveUnary } from '../../../../src/rpc/handlers.js';
+import { Server } from '../../../../src/rpc/server.js';
+import { serveStream } from '../../../support/serve-stream.js';
+import { socketDirectory } from '../../../support/socket-directory.js';
+
+const toBytes = (text: string): Buffer => Buffer.from(GetRequest.encode({ key: text }).finish());
+const toText = (bytes: Buffer): string => GetRequest.decode(bytes).key;
+
+const methodDefinition = (path: string, isStream: boolean): MethodDefinition<string, string> => ({
+  path,
+  requestStream: isStream,
+  responseStream: isStream,
+  requestSerialize: toBytes,
+  requestDeserialize: toText,
+  responseSerialize: toBytes,
+  responseDeserialize: toText,
+});
+
+const echo = methodDefinition('/test.Echo/Echo', false);
+const pipe = methodDefinition('/test.Echo/Pipe', true);
+const healthLike = methodDefinition('/grpc.health.v1.Health/Check', false);
+
+/** A server that answers texts with themselves and remembers them, for tests of the fault model itself. */
+export class EchoService {
+  /** What the handlers have executed, in order. */
+  readonly executed: string[] = [];
+  /** Holds every unary answer back until it resolves. */
+  gate: Promise<void> = Promise.resolve();
+  readonly #server;
+  readonly #channels: Client[] = [];
+
+  private constructor(
+    private readonly directory: string,
+    injectFault: InjectFault | undefined,
+  ) {
+    this.#server = new Server(injectFault);
+    const answer = async (text: string) => {
+      this.executed.push(text);
+      await this.gate;
+      return text;
+    };
+    serveUnary(this.#server, echo, answer);
+    serveUnary(this.#server, healthLike, answer);
+    serveStream(this.#server, pipe, (send) => ({
+      onMessage: (text) => {
+        this.executed.push(text);
+        send(text);
+      },
+      onHalfClose: () => Promise.resolve(),
+    }));
+  }
+
+  static async start(injectFault?: InjectFault): Promise<EchoService> {
+    const service = new EchoService(await socketDirectory('synod-echo-'), injectFault);
+    await service.#server.listen({ kind: 'unix', path: service.#socket });
+    return service;
+  }
+
+  connect(interceptor?: Interceptor): {
+    readonly echo: Call<string, string>;
+    readonly health: Call<string, string>;
+  } {
+    const channel = this.#open(interceptor);
+    return { echo: unaryCall(channel, echo), health: unaryCall(channel, healthLike) };
+  }
+
+  /** Sends one text over a stream; resolves with what came back before the stream ended, and its code. */
+  sendOverStream(text: string): Promise<{ readonly received: readonly string[]; readonly code: status }> {
+    const stream = this.#open(undefined).makeBidiStreamRequest(
+      pipe.path,
+      pipe.requestSerialize,
+      pipe.responseDeserialize,
+    );
+    const received: string[] = [];
+    return new Promise((resolve) => {
+      stream.on('data', (answer: string) => received.push(answer));
+      stream.on('error', () => undefined);
+      stream.on('status', ({ code }) => resolve({ received, code }));
+      stream.write(text);
+      stream.end();
+    });
+  }
+
+  async close(): Promise<void> {
+    for (const channel of this.#channels) channel.close();
+    await this.#server.close(0);
+    await rm(this.directory, { recursive: true, force: true });
+  }
+
+  get #socket(): string {
+    return join(this.directory, 'echo.sock');
+  }
+
+  #open(interceptor: Interceptor | undefined): Client {
+    const interceptors = interceptor === undefined ? [] : [interceptor];
+    const channel = openChannel({ kind: 'unix', path: this.#socket }, interceptors);
+    this.#channels.push(channel);
+    return channel;
+  }
+}

@@ -1,0 +1,50 @@
+import { expect } from 'chai';
+import { execFile } from 'node:child_process';
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { promisify } from 'node:util';
+import { version } from '../../../src/bootstrap/defaults.js';
+import { temporaryDirectory, type TemporaryDirectory } from '../../system/processes/temporary-directory.js';
+import { itWhenExhaustive } from '../../support/exhaustive.js';
+
+const run = async (cwd: string, program: string, ...words: string[]): Promise<string> =>
+  (await promisify(execFile)(program, words, { cwd })).stdout;
+
+/** Starts a replica of the installed package, and calls it with the installed command and the installed clerk. */
+const program = `
+import { execFile } from 'node:child_process';
+import { promisify } from 'node:util';
+import { Clerk, startReplica } from 'synod';
+const replica = await startReplica({ id: 1, peers: [{ id: 1, address: 'unix:' + process.cwd() + '/socket' }], dataDirectory: 'data' });
+const synod = (...words) => promisify(execFile)('node_modules/.bin/synod', [...words, '--endpoints', replica.address, '--timeout', '2m']);
+await synod('put', 'greeting', 'hello');
+const clerk = new Clerk({ endpoints: [replica.address] });
+await clerk.append('greeting', ', world');
+console.log((await synod('get', 'greeting')).stdout.trim());
+await clerk.close();
+await replica.close();
+`;
+
+describe('npm install in an empty folder', function () {
+  this.timeout(600_000);
+  let directory: TemporaryDirectory;
+  beforeEach(async () => (directory = await temporaryDirectory()));
+  afterEach(() => directory.remove());
+
+  const expectServes = async (source: string) => {
+    await run(directory.path, 'npm', 'install', '--prefix', '.', '--no-audit', '--prefer-offline', source);
+    await writeFile(join(directory.path, 'program.mjs'), program);
+    expect(await run(directory.path, process.execPath, 'program.mjs')).to.equal('hello, world\n');
+  };
+
+  // An installation from git builds a second copy, and then packs the same files.
+  itWhenExhaustive('of the last commit yields a package that serves a put and a get', async () => {
+    await expectServes(`git+${pathToFileURL('.').href.replace(/\/$/, '')}`);
+  });
+
+  it('of the packed file does the same', async () => {
+    await run('.', 'npm', 'pack', '--pack-destination', directory.path);
+    await expectServes(`./synod-${version}.tgz`);
+  });
+});

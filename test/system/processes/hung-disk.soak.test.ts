@@ -1,0 +1,118 @@
+import { execFileSync } from 'node:child_process';
+import { readFile, rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { expect } from 'chai';
+import { failure, put, range } from '../../api/etcd/etcd-client.js';
+import { hangLimitMs } from '../../support/run-settings.js';
+import { until } from '../../support/until.js';
+import { runCommand } from './command.js';
+import { flaggedCluster, ids, type FlaggedCluster } from './flagged-cluster.js';
+import { temporaryDirectory } from './temporary-directory.js';
+
+const source = fileURLToPath(new URL('../../../../test/system/processes/hang-files.c', import.meta.url));
+const value = 'v'.repeat(500_000);
+
+describe('replicas whose writes and syncs block', function () {
+  this.timeout(3 * hangLimitMs);
+  let directory: Awaited<ReturnType<typeof temporaryDirectory>>;
+  let cluster: FlaggedCluster;
+  const pathOf = (name: string) => join(directory.path, name);
+  const hang = (prefix: string) => writeFile(pathOf('hang'), prefix);
+  const heal = () => rm(pathOf('hang'), { force: true });
+  const page = (id: number, path: string) => fetch(`http://${cluster.addresses[id - 1]!}${path}`);
+  const status = async () => (await runCommand(['status', '--endpoints', cluster.addresses.join()])).stdout;
+  const logged = (id: number, event: string) =>
+    until(event, hangLimitMs, () => cluster.logOf(id).includes(event) || undefined);
+
+  async function metric(id: number, name: string): Promise<number> {
+    const text = await (await page(id, '/metrics')).text();
+    return Number(new RegExp(`^${name} (.*)`, 'm').exec(text)?.[1]);
+  }
+
+  async function start(flags: readonly string[]): Promise<void> {
+    cluster = await flaggedCluster([...flags, '--election-timeout', '500ms'], {
+      LD_PRELOAD: pathOf('hang.so'),
+      HANG_FILE: pathOf('hang'),
+      NODE_OPTIONS: '--max-old-space-size=256',
+    });
+    await cluster.start();
+  }
+
+  /** A change of the leader can fail a write on a busy machine. */
+  async function write(id: number, count: number): Promise<void> {
+    for (let index = 0; index < count; index += 1)
+      await until('a write succeeds', hangLimitMs, async () => {
+        const outcome = await failure(cluster.client(id).put(put(`key/${index % 100}`, value)));
+        return outcome === 'no error' || undefined;
+      });
+  }
+
+  async function terminate(id: number): Promise<void> {
+    process.kill(cluster.pidOf(id), 'SIGTERM');
+    expect((await cluster.exitOf(id)).exit).to.be.oneOf([0, 'SIGKILL']);
+  }
+
+  before(async () => {
+    directory = await temporaryDirectory();
+    execFileSync('cc', ['-shared', '-fPIC', '-o', pathOf('hang.so'), source, '-ldl']);
+  });
+  afterEach(async () => {
+    await cluster.close();
+    await heal();
+  });
+  after(() => directory.remove());
+
+  for (const engine of ['omnipaxos', 'paxos'])
+    for (const files of ['', 'state-'])
+      it(`${engine} stays in its memory while the files ${files}* hang, reports it, recovers, and exits`, async () => {
+        await start(['--engine', engine]);
+        await write(1, 80);
+        for (const id of ids) await logged(id, 'state-file-created');
+        const leads = await Promise.all(ids.map((id) => metric(id, 'etcd_server_is_leader')));
+        const hung = Math.max(1, leads.indexOf(1) + 1);
+        const healthy = (hung % 3) + 1;
+        const prefix = `${cluster.path}/${hung}/${files}`;
+
+        await hang(prefix);
+        await write(healthy, 1200);
+        const memory = await readFile(`/proc/${cluster.pidOf(hung)}/status`, 'utf8');
+        const mebibytes = Number(/RssAnon:\s*(\d+)/.exec(memory)?.[1]) / 1024;
+        console.log(`      anonymous memory: ${mebibytes.toFixed(0)} MiB`);
+        expect(mebibytes).to.be.below(512);
+        await logged(hung, 'disk-hangs');
+        const readiness = await page(hung, '/readyz');
+        expect(readiness.status).to.equal(503);
+        expect(await readiness.text()).to.include('the disk hangs');
+        expect(await metric(hung, 'synod_disk_hanging')).to.equal(1);
+        expect(await status())
+          .to.include('cannot tolerate')
+          .and.include(`Replica ${hung}: the disk hangs`);
+        if (engine === 'omnipaxos') expect(await metric(hung, 'etcd_server_is_leader')).to.equal(0);
+
+        await heal();
+        await logged(hung, 'disk-responds');
+        await cluster.untilServing(hung);
+        expect((await cluster.client(hung).range(range('key/99'))).count).to.equal(1n);
+
+        await hang(prefix);
+        await write(healthy, 50);
+        await terminate(hung);
+      });
+
+  it('keep serving while the backup directory hangs, report it, recover, and exit', async () => {
+    await hang(pathOf('backups'));
+    await start(['--backup-dir', pathOf('backups'), '--backup-interval', '1s']);
+    await logged(1, 'backup-hangs');
+    await write(1, 1);
+    expect((await page(1, '/readyz')).status).to.equal(200);
+    expect(await metric(1, 'synod_backup_hanging')).to.equal(1);
+    expect(await status())
+      .to.include('can tolerate one')
+      .and.include('the backup directory hangs');
+    await terminate(3);
+    await heal();
+    await logged(1, 'backup-saved');
+    await logged(1, 'backup-responds');
+  });
+});
