@@ -109,6 +109,14 @@ const layers = {
   ],
 };
 
+// A folder may import only folders that precede it, so no cycle between folders can be allowed.
+const folders = Object.keys(layers).map((folder) => folder.split('/')[0]);
+for (const [position, [folder, below]] of Object.entries(layers).entries()) {
+  const later = below.find((other) => folders.includes(other, position));
+  if (later)
+    throw new Error(`src/${folder} must not import src/${later}, which does not precede it in the layers`);
+}
+
 /** Folders whose code receives clock, randomness, network and disk from its caller. */
 const deterministic =
   '^src/(runtime|replicated-log|storage|state|engines|trail|replica|api|client|check|sim)/';
@@ -189,6 +197,12 @@ export default {
       from: { path: `^src/${folder}/` },
       to: { path: '^src/', pathNot: `^src/(${[folder, ...below].join('|')})/` },
     })),
+    {
+      name: 'every-folder-has-a-layer',
+      severity: 'error',
+      from: { path: '^src/[^/]+/', pathNot: `^src/(${Object.keys(layers).join('|')})/` },
+      to: {},
+    },
     {
       name: 'simulator-runs-only-deterministic-backups',
       comment: 'These files receive clock, randomness and files from their caller.',

@@ -10,7 +10,7 @@ import { runCommand } from '../system/processes/command.js';
 import { startLocalCluster, type LocalCluster } from '../support/local-cluster.js';
 import { callAt, enableAuth, passwordOf } from '../support/users.js';
 
-// Synod stands in for etcd here. differential/fence.soak.test.ts has the real one.
+// Synod stands in for etcd here. test/external/differential/fence.soak.test.ts has the real one.
 describe('the refusals of synod migrate', () => {
   let source: LocalCluster;
   let target: LocalCluster;

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { mutants } from './all-mutants.js';
 import { allEditsOf, applyEdits, CodeHasChanged } from './mutant.js';
 
@@ -11,6 +11,11 @@ describe('mutants', () => {
     const names = mutants.map(({ name }) => name);
     expect(new Set(names).size).to.equal(names.length);
     for (const name of names) expect(name).to.match(/^[a-z]+(-[a-z]+)*$/);
+  });
+
+  it('name only test files that exist', () => {
+    const names = mutants.flatMap(({ detectedBy }) => detectedBy ?? []);
+    expect(names.filter((name) => !existsSync(`test/${name}.test.ts`))).to.deep.equal([]);
   });
 
   for (const mutant of mutants) {
