@@ -36,6 +36,7 @@ const foundWithGroups = [
   ['paxos', 300, 'the copy of a lease exceeded the quota of its group', 3],
   ['paxos', 360, 'the same', 3],
   ['paxos', 33_780_828, 'a join whose client had given up ended a later drain', 3],
+  ['paxos', 7_500_199, 'a truncation on a full disk used up the reserve that the next start needed', 3],
   ['omnipaxos', 19_561_048, 'a relay that did not know the group of a session ended a write in doubt', 3],
   ['omnipaxos', 878_243_588, 'a replica without its first map took group 1 for a removed group', 3],
 ] as const;

@@ -26,8 +26,8 @@ export interface LogOptions {
   /** Size of a segment, a multiple of a sector. An existing log keeps its own size. Default 4 MiB. */
   readonly segmentBytes?: number;
   /**
-   * Preallocated files of a segment's size, used for snapshots, truncation and recovery when the disk is full. Half of
-   * them are never released for snapshots, so that a replica can always restart. Default 4, which is 16 MiB.
+   * Preallocated files of a segment's size, used for snapshots, truncation and recovery when the disk is full. A third of
+   * them is only for recovery, so that a replica can always restart. Default 6, which is 24 MiB.
    */
   readonly reserveSegments?: number;
   /** Longest delay of records appended lazily. Under load they join the next frame before. Default 500. */
@@ -64,7 +64,7 @@ function checkNumbers({ segmentBytes, frameLimitBytes }: LogSettings): void {
 export function logSettings(options: LogOptions): LogSettings {
   const settings: LogSettings = {
     segmentBytes: 4 * 1024 * 1024,
-    reserveSegments: 4,
+    reserveSegments: 6,
     lazyFlushMs: 500,
     frameLimitBytes: 4 * 1024 * 1024,
     onSpaceChange: () => undefined,

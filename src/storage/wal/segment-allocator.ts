@@ -84,9 +84,9 @@ export class SegmentAllocator {
     return !this.#isFull;
   }
 
-  /** Number of reserve files. */
+  /** Number of reserve files that a truncation may use. */
   get reserveSegments(): number {
-    return this.#reserve.size;
+    return this.#reserveFor('truncation').length;
   }
 
   /** Returns 1 if the next segment exists, else 0. */
@@ -158,7 +158,7 @@ export class SegmentAllocator {
   /** Turns a reserve file into the next segment, if that is missing. Only a truncation may call this. */
   useReserve(): Promise<void> {
     return this.#exclusively(async () => {
-      for (const number of [...this.#reserve]) {
+      for (const number of this.#reserveFor('truncation')) {
         if (this.#isPreallocated || this.#stopped) return;
         this.#reserve.delete(number);
         const { disk, segmentBytes } = this.#settings;
@@ -171,14 +171,14 @@ export class SegmentAllocator {
   }
 
   /**
-   * Deletes half of the reserve to make room for a snapshot. The other half is kept for recovery. The files are created
+   * Deletes a third of the reserve to make room for a snapshot. The files are created
    * again after 10 seconds or by `refillReserve`.
    */
   releaseReserve(): Promise<void> {
     const { clock, disk } = this.#settings;
     this.#reserveReleasedUntilMs = clock.now() + reserveRetryMs;
     return this.#exclusively(async () => {
-      for (const number of [...this.#reserve].slice(this.#keptForRecovery)) {
+      for (const number of this.#reserveFor('awaited')) {
         this.#reserve.delete(number);
         await removeIfListed(disk, reserveName(number));
       }
@@ -198,14 +198,16 @@ export class SegmentAllocator {
     await this.#work;
   }
 
-  get #keptForRecovery(): number {
-    return Math.floor(this.#settings.reserveSegments / 2);
+  /** A third of the files is kept for starts even from a truncation, which can stall or be interrupted before it has freed any space. */
+  #reserveFor(urgency: Urgency): number[] {
+    const third = this.#settings.reserveSegments / 3;
+    const kept = { lazy: Infinity, awaited: Math.floor(2 * third), truncation: Math.floor(third) }[urgency];
+    return [...this.#reserve].slice(kept);
   }
 
   /** Deletes one reserve file. Returns false if none may be deleted. */
   async #deleteReserveFor(urgency: Urgency): Promise<boolean> {
-    const kept = { lazy: Infinity, awaited: this.#keptForRecovery, truncation: 0 }[urgency];
-    const number = [...this.#reserve][kept];
+    const [number] = this.#reserveFor(urgency);
     if (number === undefined) return false;
     this.#reserve.delete(number);
     await this.#remove(reserveName(number));

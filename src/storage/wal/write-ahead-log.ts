@@ -163,7 +163,7 @@ export class WriteAheadLog implements Journal<LogRecord> {
   }
 
   /**
-   * Deletes half of the reserve to make room for a snapshot. The files are created again after 10 seconds or after the
+   * Deletes a third of the reserve to make room for a snapshot. The files are created again after 10 seconds or after the
    * next truncation.
    */
   async releaseReserve(): Promise<void> {

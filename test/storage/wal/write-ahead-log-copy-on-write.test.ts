@@ -179,6 +179,33 @@ describe('the write-ahead log on a full copy-on-write disk', () => {
     await expectRecords(disk, [...votes(14, 16), vote(50)]);
   });
 
+  for (const count of [12, 19])
+    it(`can be opened again and again after a power cut during a truncation with ${count} long records`, async () => {
+      let capacityBytes = 0;
+      await atEveryCrash({
+        prepare: async (disk) => {
+          const { log } = await createdLog(disk, { reserveSegments: 6 });
+          for (const one of votes(0, 15)) await log.append([one]);
+          await settled(5);
+          await log.close();
+        },
+        act: async (disk) => {
+          capacityBytes = Infinity;
+          const tested = await recoveredLog(disk, { reserveSegments: 6 });
+          await settled(5);
+          fill(disk, (capacityBytes = disk.usedBytes));
+          watched(tested.log.truncateBelow(14, votes(50, 49 + count, 1000)));
+          await passSecond(tested);
+          await tested.log.close();
+        },
+        check: async (disk) => {
+          fill(disk, capacityBytes);
+          for (let start = 0; start < 3; start += 1)
+            expect(asText((await recordsOf(disk)).records)).to.include.members(asText(votes(14, 15)));
+        },
+      });
+    });
+
   it('can be opened again and again', async () => {
     const { log, disk } = await logWith(5, { reserveSegments: 1 });
     await log.close();

@@ -69,7 +69,7 @@ describe('a cluster on a full disk', () => {
 
   const untilReserved = (cluster: ProcessCluster): Promise<true> =>
     until('the reserve is claimed', hangLimitMs, () =>
-      cluster.ids.every((id) => readdirSync(cluster.dataDirectory(id)).includes('reserve-4'))
+      cluster.ids.every((id) => readdirSync(cluster.dataDirectory(id)).includes('reserve-6'))
         ? true
         : undefined,
     );
@@ -137,7 +137,7 @@ describe('a cluster on a full disk', () => {
         await untilReserved(cluster);
         // The replicas share this disk, so one would take the space that another releases for its commit, and not stay full.
         for (const id of cluster.ids)
-          for (const name of ['reserve-1', 'reserve-2', 'reserve-3', 'reserve-4'])
+          for (const name of [1, 2, 3, 4, 5, 6].map((number) => `reserve-${number}`))
             linkSync(join(cluster.dataDirectory(id), name), join(mount, `${id}-${name}`));
         fill(join(mount, 'filler'));
         const written = await writeUntilRefused(clerk);
