@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { mkdirSync, readFileSync, statfsSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, rmSync, statfsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ImportServiceService } from '../../../gen/synod/admin/v1/admin.js';
@@ -320,6 +320,13 @@ describe("The shipped alerts and etcd's, with Prometheus and real causes", funct
       for (let count = 0; count < 40; count += 1) await write(member, `key ${count}`, 'v'.repeat(mebibyte));
     };
     return { clusters: [[member]], cause };
+  });
+
+  fires(['TrailIncomplete'], 'the files of the trail are deleted', async () => {
+    const trail = join(lab.directory, 'trail');
+    const [member] = await lab.startCluster(1, ['--trail-dir', trail]);
+    keepWriting(member, 500);
+    return { clusters: [[member]], cause: () => rmSync(trail, { recursive: true }) };
   });
 
   fires(['BackupTooOld'], 'the volume for backups becomes read-only', async () => {
