@@ -62,7 +62,8 @@ const tiers = {
   page: { matches: beginsWith('page/') },
   interop: { matches: beginsWith('external/interop/ external/differential/'), first: 'external/interop/' },
   labs: {
-    matches: (file) => /^test\/scenarios\/(omnipaxos|primary-backup|kvpaxos|paxos|view)\//.test(file),
+    matches: (file) =>
+      /^test\/correctness\/scenarios\/(omnipaxos|primary-backup|kvpaxos|paxos|view)\//.test(file),
     first: 'correctness/scenarios/omnipaxos/',
   },
   real: {

@@ -41,7 +41,9 @@ interface OpenStream {
   readonly stream: FaultyStream;
 }
 
-const isHeartbeat = (kind: string): boolean => kind === 'heartbeatRequest' || kind === 'heartbeat';
+/** Probes count too, because a timer sends them, and sends more for some seconds after a busy machine has delayed a response. */
+const isHeartbeat = (kind: string): boolean =>
+  ['heartbeatRequest', 'heartbeat', 'probe', 'probeReply'].includes(kind);
 
 const all = (servers: Servers): readonly number[] => (typeof servers === 'number' ? [servers] : servers);
 

@@ -30,6 +30,13 @@ describe('the selection of tests', () => {
     ]);
   });
 
+  it('has the scenarios of each lab in make test', async () => {
+    const suites = (await filesOf('test')).flatMap(
+      (file) => /\/scenarios\/([a-z-]+)\//.exec(file)?.[1] ?? [],
+    );
+    expect([...new Set(suites)]).to.deep.equal(['kvpaxos', 'omnipaxos', 'paxos', 'primary-backup', 'view']);
+  });
+
   it('runs each file once in all parts and the targets beside them', async () => {
     const parts = /one of: ([a-z ]+)/.exec((await make('test-all PART=wrong')).stderr)![1]!.split(' ');
     const lines = [
