@@ -180,7 +180,7 @@ export type Stamp = Pick<Change, 'timeMs' | 'revision'>;
 
 /** The time and the revision of each change, without parsing the rest of its line. */
 export function* stampsIn(content: Buffer): Generator<Stamp> {
-  const pattern = /^\{"time":"(.{24})","type":"change","slot":\d+,"revision":(\d+),/gm;
+  const pattern = /^\{"time":"([\d:.TZ-]{24})","type":"change","slot":\d{1,16},"revision":(\d{1,16}),/gm;
   for (const [, time = '', revision] of content.toString('latin1').matchAll(pattern))
     yield { timeMs: Date.parse(time), revision: Number(revision) };
 }
