@@ -191,7 +191,7 @@ describe('a replica with an access file', () => {
       expect(await answering('wrong-token', status.UNAUTHENTICATED)).to.have.members(refused);
     });
 
-    it('to a user without roles, except for the status, the members, the map of shards and reflection', async () => {
+    it('to a user without roles, except for the status, the members, the map of shards, the trail and reflection', async () => {
       const refused = await answering('guest-token', status.PERMISSION_DENIED);
       const allowed = (await ofServer()).filter((path) => !refused.includes(path));
       expect(allowed).to.have.members([
@@ -203,6 +203,9 @@ describe('a replica with an access file', () => {
         '/synod.shard.v1.ShardService/Locate',
         '/synod.kv.v1.KVService/Describe',
         '/synod.inspect.v1.InspectService/GetStatus',
+        // These show such a user no key and no author.
+        '/synod.trail.v1.TrailService/ListChanges',
+        '/synod.trail.v1.TrailService/FindRevision',
         '/grpc.reflection.v1.ServerReflection/ServerReflectionInfo',
         '/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo',
       ]);
