@@ -4,7 +4,8 @@ import { readFileSync } from 'node:fs';
 /** The pages that describe the stable interface, as one text. */
 const page = ['commands', 'output', 'api']
   .map((name) => readFileSync(new URL(`../../../docs/reference/${name}.md`, import.meta.url), 'utf8'))
-  .join('\n');
+  .map((text) => `\n${text}`)
+  .join('');
 
 const cellsOf = (line: string): string[] =>
   line

@@ -47,26 +47,41 @@ const flagsIn = (heading: string): string[] =>
       return flags.split(', ');
     });
 
-const nameOf = (entry: string): string => /--[\w-]+/.exec(entry)?.[0] ?? entry;
+const nameOf = (command: Command): string => pathOf(command).join(' ');
+const commandNamed = (name: string): Command => commands.find((command) => nameOf(command) === name)!;
+const sections = headings(3)
+  .filter((heading) => heading.startsWith('`synod '))
+  .map((heading) => `### ${heading}`);
 
-/** Returns a command's own flags, and the client flags that its section neither overrides nor excludes. */
-function documentedFlags(command: Command): string[] {
-  const own = flagsIn(headingOf(command));
-  if (!command.options.some(({ long }) => long === '--endpoints')) return own;
-  const excluded = /client flags\S* except `(\S+)`(?: and `(\S+)`)?/.exec(section(headingOf(command))) ?? [];
-  const notInherited = new Set([...own.map(nameOf), ...excluded]);
-  return [...flagsIn('## Client flags').filter((entry) => !notInherited.has(nameOf(entry))), ...own];
+function hasDefaultThatHelpOmits(command: Command, option: Option): boolean {
+  const shown = option.defaultValueDescription;
+  return shown !== undefined && !command.createHelp().optionDescription(option).includes(shown);
 }
 
 describe('The reference of the commands and their output', () => {
-  it('lists the commands and their arguments', () => {
-    const documented = headings(3).filter((heading) => heading.startsWith('`synod '));
-    expect(documented.map((heading) => `### ${heading}`)).to.deep.equal(commands.map(headingOf));
+  it('lists the commands', () => {
+    const documented = table('# Commands', 'Subject', 'Commands').flatMap(([, names]) => quoted(names!));
+    expect(documented).to.deep.equal(commands.map(nameOf));
+  });
+
+  it('has sections only for existing commands, with their arguments', () => {
+    expect(commands.map(headingOf)).to.include.members(sections);
+  });
+
+  it('lists all flags of a replica and of a client, with their defaults and meanings', () => {
+    const serve = commandNamed('serve');
+    expect(flagsIn(headingOf(serve))).to.have.members(serve.options.map(entryOf));
+    // This command has no flags of its own.
+    expect(flagsIn('## Client flags')).to.have.members(commandNamed('append').options.map(entryOf));
   });
 
   for (const command of commands) {
-    it(`lists the flags of ${pathOf(command).join(' ')}, with their defaults and meanings`, () => {
-      expect(documentedFlags(command)).to.have.members(command.options.map(entryOf));
+    it(`agrees with the help of ${nameOf(command)}, and has the defaults that it omits`, () => {
+      const documented = sections.includes(headingOf(command)) ? flagsIn(headingOf(command)) : [];
+      expect(command.options.map(entryOf)).to.include.members(documented);
+      const omitted = command.options.filter((option) => hasDefaultThatHelpOmits(command, option));
+      expect(documented).to.include.members(omitted.map(entryOf));
+      for (const { long, description } of command.options) expect(description, long).not.to.be.empty;
     });
   }
 
