@@ -182,15 +182,16 @@ describe('docs/reference/api.md', () => {
     expect(names.filter((name) => name.startsWith('synod-')).sort()).to.deep.equal(documented.sort());
     for (const name of names) expect(section('## Errors') + section('## Metadata')).to.contain(`\`${name}\``);
   });
+});
 
-  it('states the limits', () => {
-    const text = section('## Services').replaceAll(/\s+/g, ' ');
-    const english = (value: number): string => value.toLocaleString('en');
+describe('docs/reference/limits.md', () => {
+  it('states the limits of KVService', () => {
+    const text = readFileSync('docs/reference/limits.md', 'utf8');
+    const mebibytes = (bytes: number): string => `${bytes / 2 ** 20} MiB`;
+    expect(text).to.contain(`Key in \`KVService\` | 1 to ${keyLimitBytes.toLocaleString('en')} bytes`);
+    expect(text).to.contain(`also after an Append | ${mebibytes(valueLimitBytes)}`);
     expect(text).to.contain(
-      `Keys are 1 to ${english(keyLimitBytes)} bytes of UTF-8, values 0 to ${english(valueLimitBytes)}`,
-    );
-    expect(text).to.contain(
-      `at most ${english(pipelineFrameLimitOperations)} operations and ${english(pipelineFrameLimitBytes)} bytes`,
+      `| ${pipelineFrameLimitOperations} operations; ${mebibytes(pipelineFrameLimitBytes)} |`,
     );
   });
 });

@@ -1,4 +1,3 @@
-import { isExhaustive } from '../../../support/run-settings.js';
 import type { Rule } from './rule.js';
 import { tutorial } from './tutorial.js';
 
@@ -153,9 +152,6 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
     { command: 'synod serve', on: all, replace: { '--id 1': '--id $MACHINE' }, ready: listening },
     { command: 'get greeting', before: 'healthy 1', exitCode: 1, after: 'clean_up' },
   ],
-  'docs/reference/security.md': [
-    { command: 'make fuzz', append: isExhaustive ? 'COUNT=50' : 'COUNT=50 ENGINE=omnipaxos' },
-  ],
   'docs/internals/simulation.md': [shortSim, { command: 'sim --totals', mention: true }],
   'docs/internals/testing.md': [
     { command: /^make test TEST=|mocha/, replace: { '**': 'acceptor*' }, prints: /[1-9]\d* passing/ },
@@ -177,6 +173,7 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
       append: "ARGS='--only none-paxos --limit 1'",
       prints: /^1 of 1 as expected/m,
     },
+    { command: 'make fuzz', append: 'COUNT=50' },
     { command: 'fuzz.js', replace: { '10000000': '1000' } },
   ],
   'examples/README.md': [{ command: '', notRun: 'make interop runs the commands of this page' }],
