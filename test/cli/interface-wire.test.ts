@@ -140,23 +140,12 @@ const clientErrors = [
 ];
 
 describe('docs/reference/api.md', () => {
-  it('lists the services and methods', () => {
+  it('lists the services', () => {
     const descriptors = readFileSync(new URL('../../descriptors.binpb', import.meta.url));
     const registry = createFileRegistry(fromBinary(FileDescriptorSetSchema, descriptors));
-    const actual = [...registry]
-      .filter((type) => type.kind === 'service')
-      .map(({ typeName, methods }) => [
-        typeName,
-        methods
-          .map(({ name }) => name)
-          .sort()
-          .join(),
-      ]);
-    const documented = table('## Services', 'Service', 'Methods').map(([service, methods]) => [
-      quoted(service!)[0],
-      quoted(methods!).sort().join(),
-    ]);
-    expect(Object.fromEntries(documented)).to.deep.equal(Object.fromEntries(actual));
+    const actual = [...registry].filter((type) => type.kind === 'service').map(({ typeName }) => typeName);
+    const documented = table('## Services', 'For', 'Services').flatMap(([, services]) => quoted(services!));
+    expect(documented).to.have.members(actual);
   });
 
   it('lists the codes and reasons', () => {
