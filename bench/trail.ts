@@ -65,7 +65,9 @@ try {
       durationsMs.push(await timed(command, 'config/rare'));
       latenciesMs.push(...(await latenciesDuring(timed(command, 'config/rare'))));
     }
-    const [middle, high, longest] = [0.5, 0.99, 1].map((share) => percentile(latenciesMs, share)?.toFixed(1));
+    const middle = percentile(latenciesMs, 0.5)?.toFixed(1);
+    const high = percentile(latenciesMs, 0.99)?.toFixed(1);
+    const longest = percentile(latenciesMs, 1)?.toFixed(1);
     console.log(
       `synod ${command}: ${median(durationsMs).toFixed(0)} ms; puts meanwhile: median ${middle} ms, 99th percentile ${high} ms, longest ${longest} ms`,
     );

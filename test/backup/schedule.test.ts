@@ -75,7 +75,8 @@ describe('the backups of a replica', function () {
     const written = replica.frontend.propose(proposal, { signal: new Cancellation() });
     await run.pass(1000);
     await written;
-    const [syncs, backups] = [run.syncs('.db.part').length, run.logged('backup-saved').length];
+    const syncs = run.syncs('.db.part').length;
+    const backups = run.logged('backup-saved').length;
     run.files.lose(run.paths()[0]!);
     await run.pass(8000);
     return Math.round((run.syncs('.db.part').length - syncs) / (run.logged('backup-saved').length - backups));

@@ -99,7 +99,8 @@ async function changesOfGroup(
   let { fromRevision } = request.revisions;
   let hasTrail = false;
   for (const ask of members) {
-    const [newest, oldest] = [gaps[0], gaps.at(-1)];
+    const newest = gaps[0];
+    const oldest = gaps.at(-1);
     if (newest === undefined || oldest === undefined) break;
     const revisions = { fromRevision: oldest.fromRevision, toRevision: newest.toRevision };
     const bytes = await ask({ $case: 'trailChanges', value: { request: { ...request, revisions }, spans } });

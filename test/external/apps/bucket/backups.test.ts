@@ -71,7 +71,8 @@ for (const version of ['oldest', 'newest'])
 
     it('restores a moment after the loss of all machines, from copies that were made under writes', async () => {
       const backups = ['--backup-dir', path('old', 'backups'), '--backup-archive', '--backup-interval', '5s'];
-      const [old, restored] = [await flaggedCluster([]), await flaggedCluster([])];
+      const old = await flaggedCluster([]);
+      const restored = await flaggedCluster([]);
       clusters = [old, restored];
       await mkdir(path('old', 'backups'), { mode: 0o700 });
       await Promise.all([old.start([1], backups), old.start([2, 3])]);

@@ -25,11 +25,10 @@ describe('a control plane of Kubernetes with a trail', function () {
         `--trail-dir=${join(path, 'trail')}`,
       ]);
       await member.until('it is ready', async () => (await fetch('http://127.0.0.1:2381/readyz')).ok);
-      const [endpoint, ca] = ['https://127.0.0.1:2379', join(path, 'pki/etcd/ca.crt')];
-      const [server, person] = [
-        join(path, 'pki/apiserver-etcd-client'),
-        join(path, 'pki/etcd/healthcheck-client'),
-      ];
+      const endpoint = 'https://127.0.0.1:2379';
+      const ca = join(path, 'pki/etcd/ca.crt');
+      const server = join(path, 'pki/apiserver-etcd-client');
+      const person = join(path, 'pki/etcd/healthcheck-client');
       const api = await startApiServer(path, [
         `--etcd-servers=${endpoint}`,
         `--etcd-cafile=${ca}`,
