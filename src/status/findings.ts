@@ -65,6 +65,35 @@ const oneWay: Check = (members, all) => {
   return undefined;
 };
 
+/** Returns the ids in a refusal of a message that has reached another replica than its receiver. */
+export function misdirection(refusal: string): { readonly to: number; readonly at: number } | undefined {
+  const match = /message for replica (\d+) arrived at replica (\d+)$/.exec(refusal);
+  return match === null ? undefined : { to: Number(match[1]), at: Number(match[2]) };
+}
+
+/** The learner at which the messages for a member arrive. */
+export function successorOf(id: number, all: readonly MemberState[]): MemberState | undefined {
+  const misdirected = all
+    .flatMap(({ report }) => report?.peers ?? [])
+    .flatMap(({ refusal }) => misdirection(refusal) ?? []);
+  return all.find(
+    (other) => !other.isVoter && misdirected.some(({ to, at }) => to === id && at === other.id),
+  );
+}
+
+/** Returns undefined unless the replacement of a voter has begun. */
+function replacementAdvice(
+  { id, isVoter, isNextVoter }: MemberState,
+  all: readonly MemberState[],
+): string | undefined {
+  if (!isVoter) return undefined;
+  if (!isNextVoter) return 'It is being removed. Keep all other replicas running until that completes.';
+  const successor = successorOf(id, all);
+  if (successor === undefined) return undefined;
+  const command = `\`synod member replace ${id} --with ${successor.id}\``;
+  return `Replica ${successor.id} has taken its address. To complete the replacement, run: ${command}`;
+}
+
 const down: Check = (members, all) => {
   const found = members.filter((member) => !isRunning(member, all));
   const [first] = found;
@@ -72,9 +101,10 @@ const down: Check = (members, all) => {
   const silentMs = Math.min(...found.map((member) => member.silentMs ?? Infinity));
   const since = silentMs === Infinity ? '' : ` for ${formatSilence(silentMs)}`;
   const command = `\`synod member ${first.isVoter ? 'replace' : 'remove'} ${first.id}\``;
-  const advice = isInMemory(all)
+  const restart = isInMemory(all)
     ? `An in-memory replica cannot restart. If it has exited, run: ${command}`
     : `Restart ${found.length === 1 ? 'it' : 'each'} with its data directory. If the directory is lost, run: ${command}`;
+  const advice = (found.length === 1 ? replacementAdvice(first, all) : undefined) ?? restart;
   return { state: 'down', detail: `${subject(found, 'has', 'have')} not responded${since}. ${advice}` };
 };
 

@@ -124,6 +124,17 @@ const cases: [name: string, answers: ReachableStatus[], start: string][] = [
     'warning: 2 of 3 replicas are serving. The cluster cannot tolerate another failure. Replica 3 has not responded for 12 s. Restart it with its data directory. If the directory is lost, run: `synod member replace 3`',
   ],
   [
+    'a stopped voter that is being replaced',
+    cluster({
+      learners: 1,
+      down: [3],
+      all: {
+        voters: { ...replicaReport(1).voters!, ids: [1, 2, 4], joining: [4], leaving: [3], settled: false },
+      },
+    }),
+    'warning: 2 of 3 replicas are serving. The cluster cannot tolerate another failure. Replica 3 has not responded for 12 s. It is being removed.',
+  ],
+  [
     'a stopped voter in memory',
     cluster({ down: [3], all: { storage: null } }),
     'warning: 2 of 3 replicas are serving. The cluster cannot tolerate another failure. Replica 3 has not responded for 12 s. An in-memory replica cannot',

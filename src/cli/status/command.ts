@@ -10,7 +10,7 @@ import { groupNotes, type GroupNotes } from '../shards/balance.js';
 import { noReplicaReachable } from './fetch.js';
 import { overviewLines } from './overview.js';
 import { restorableLines } from './restorable.js';
-import { problemsOf, statusTable } from './table.js';
+import { mainProblems, statusTable } from './table.js';
 import { fetchViewStatus, viewLine, viewProblems, type ViewReport } from './view-client.js';
 import { watchStatus, type Frame } from './watch.js';
 
@@ -89,7 +89,7 @@ function frameOf(status: ClusterStatus, isWide: boolean, notes?: GroupNotes): Fr
   const fit = (line: string) => (isWide ? [printable(line)] : wrap(printable(line), lineWidth, '  '));
   const table = isWide
     ? statusTable(all).trimEnd().split('\n')
-    : [...overviewLines(all), ...all.flatMap(problemsOf).flatMap(fit)];
+    : [...overviewLines(all), ...mainProblems(all).flatMap(fit)];
   return {
     json: { ...status, summary },
     lines: [

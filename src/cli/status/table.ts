@@ -1,6 +1,7 @@
 import { printable } from '../../runtime/printable.js';
 import { formatDuration, formatSize } from '../format.js';
-import { isUntroubled } from '../../status/findings.js';
+import { isUntroubled, misdirection, successorOf } from '../../status/findings.js';
+import { membersOf } from '../../status/members.js';
 import type { EndpointStatus, ReachableStatus } from '../../status/report.js';
 import { alignColumns } from '../layout.js';
 
@@ -104,7 +105,28 @@ const lastContactText = ({ id: self, peers }: ReachableStatus): string =>
     })
     .join(' ') || none;
 
-export function problemsOf(status: EndpointStatus): string[] {
+/**
+ * Leaves out the rejections that follow when a learner takes the address of a lost member. Their count would stay until its restart, and
+ * any other message that reaches the wrong replica has a line of its own.
+ */
+export function mainProblems(statuses: readonly EndpointStatus[]): string[] {
+  const members = membersOf(statuses);
+  const isExpected = (refusal: string): boolean => {
+    const misdirected = misdirection(refusal);
+    return misdirected !== undefined && successorOf(misdirected.to, members)?.id === misdirected.at;
+  };
+  return statuses.flatMap((status) => {
+    if (!status.reachable) return problemsOf(status);
+    const refusals = { ...status.refusals, wrongReceiver: 0 };
+    return problemsOf({
+      ...status,
+      refusals,
+      peers: status.peers.filter(({ refusal }) => !isExpected(refusal)),
+    });
+  });
+}
+
+function problemsOf(status: EndpointStatus): string[] {
   if (!status.reachable) return [`${status.endpoint}: ${status.problem}`];
   const counts = Object.entries(status.refusals)
     .filter(([, count]) => count > 0)

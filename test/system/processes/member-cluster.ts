@@ -145,15 +145,8 @@ export class MemberCluster {
   }
 
   /** Starts a replica that joins by the address of a member, and gets `id`. */
-  async join(id: number, member: string): Promise<RunningCommand> {
-    const replica = this.#serve(id, [
-      '--join',
-      member,
-      '--listen',
-      this.addressOf(id),
-      '--data-dir',
-      this.dataOf(id),
-    ]);
+  async join(id: number, member: string, address = this.addressOf(id)): Promise<RunningCommand> {
+    const replica = this.#serve(id, ['--join', member, '--listen', address, '--data-dir', this.dataOf(id)]);
     const [, joined] = await replica.printed('stdout', /^replica (\d+) /);
     expect(Number(joined)).to.equal(id);
     return replica;

@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { rm } from 'node:fs/promises';
 import { peerAddressOf } from '../../../src/server/addresses.js';
+import { runClient } from '../../support/run-client.js';
 import { hangLimitMs } from '../../support/run-settings.js';
 import { until } from '../../support/until.js';
 import { enginesFor, MemberCluster, removedCode } from './member-cluster.js';
@@ -12,6 +13,30 @@ for (const engine of enginesFor('members')) {
       cluster = await MemberCluster.start(engine);
     });
     afterEach(() => cluster.close());
+
+    it('is shown with the next step, and without rejected messages, when a learner has taken its address', async () => {
+      const status = async (...words: string[]) =>
+        (await runClient(['status', ...words, '--endpoints', cluster.addressOf(1)])).stdout.replaceAll(
+          /\s+/g,
+          ' ',
+        );
+      await cluster.kill(3);
+      await cluster.join(4, cluster.addressOf(2), cluster.addressOf(3));
+      await until(
+        'replica 3 counts as silent, and its messages are rejected',
+        hangLimitMs,
+        async () =>
+          /3 has not responded.*rejected by replica 3.*wrongReceiver/.exec(await status('--wide')) ??
+          undefined,
+      );
+      expect(await status())
+        .to.include(
+          'Replica 4 has taken its address. To complete the replacement, run: `synod member replace 3 --with 4`',
+        )
+        .and.not.to.match(/Restart|rejected|arrived/);
+      await cluster.changes('replace', '3', '--with', '4');
+      expect(await status()).not.to.match(/rejected|arrived/);
+    });
 
     it('is replaced without its directory, and refused when it returns', async () => {
       await cluster.kill(3);
