@@ -3,30 +3,37 @@
 import { historyAliasOf, historyIdOf } from '../../state/history-id.js';
 import type { SavedFile } from '../restore/reader.js';
 import { openSavedFile, savedOpening } from '../restore/saved-file.js';
-import type { Archive, Moment } from './archive.js';
+import type { Archive, Moment, Target } from './archive.js';
 import type { ArchivedHistory } from './histories.js';
 import type { NamedFile } from './names.js';
+
+interface LastMoment extends Moment {
+  /** Finds this moment again, also in a copy of the archive that has grown. */
+  readonly target: Target;
+}
 
 export interface LatestState {
   readonly file: SavedFile;
   readonly timeMs: number | undefined;
   /** Undefined for a backup by itself. */
-  readonly moment: Moment | undefined;
+  readonly moment: LastMoment | undefined;
 }
 
 interface Backup extends NamedFile {
   readonly history: ArchivedHistory;
 }
 
-async function endOfArchive(archive: Archive): Promise<Moment | undefined> {
+async function endOfArchive(archive: Archive): Promise<LastMoment | undefined> {
   const ends = archive.stretches.flatMap(
     (stretch) => stretch.flatMap(({ frames }) => frames.at(-1) ?? []).at(-1) ?? [],
   );
   for (const { through, timeMs } of ends.sort((one, other) => one.through - other.through).reverse()) {
     // A time also includes the changes of users since the last write.
     const byTime = await archive.find({ timeMs });
-    const moment = byTime?.revision === through ? byTime : await archive.find({ revision: through });
-    if (moment !== undefined) return moment;
+    if (byTime?.revision === through) return { ...byTime, target: { timeMs } };
+    const target = { revision: through };
+    const byRevision = await archive.find(target);
+    if (byRevision !== undefined) return { ...byRevision, target };
   }
   return undefined;
 }

@@ -42,11 +42,25 @@ function nearestText(spans: readonly RestorableSpan[], target: Target): string |
   return timeMs === undefined ? undefined : `the nearest time that works is "${formatTime(timeMs)}"`;
 }
 
+/** Returns the last revision of the spans if the target lies beyond all of them. */
+function endBefore(spans: readonly RestorableSpan[], target: Target): number | undefined {
+  const isEarlier = ({ toRevision, periods }: RestorableSpan): boolean =>
+    'revision' in target ? toRevision < target.revision : periods.every(({ toMs }) => toMs < target.timeMs);
+  if (spans.length === 0 || !spans.every(isEarlier)) return undefined;
+  return Math.max(...spans.map(({ toRevision }) => toRevision));
+}
+
+interface MomentOptions extends FindOptions {
+  readonly history?: string | undefined;
+  /** Whether the command has `--at latest`. */
+  readonly offersLatest?: boolean;
+}
+
 /** @throws CommandFailure that names the nearest moment that can be restored */
 export async function findMoment(
   whole: Archive,
   target: Target,
-  options: FindOptions & { readonly history?: string | undefined } = {},
+  options: MomentOptions = {},
 ): Promise<Moment> {
   const archive = options.history === undefined ? whole : whole.of(namedHistory(whole, options.history));
   const { directory, problems } = archive;
@@ -60,10 +74,12 @@ export async function findMoment(
     throw storageFailure(`files in ${directory} were deleted while they were read; run the command again`);
   const wanted =
     'revision' in target ? `revision ${target.revision}` : `${formatTime(target.timeMs)} (${localZone()})`;
-  const nearest =
-    nearestText(await archive.spans(), target) ?? 'it has no archived revisions, which need --backup-archive';
+  const spans = await archive.spans();
+  const end = options.offersLatest ? endBefore(spans, target) : undefined;
+  const latest = end === undefined ? [] : [`it ends at revision ${end}, which --at latest restores`];
+  const nearest = nearestText(spans, target) ?? 'it has no archived revisions, which need --backup-archive';
   throw storageFailure(
-    [`${directory} does not cover ${wanted}`, ...problems.slice(0, 3), nearest].join('; '),
+    [`${directory} does not cover ${wanted}`, ...problems.slice(0, 3), ...latest, nearest].join('; '),
   );
 }
 

@@ -3,22 +3,24 @@ import { join } from 'node:path';
 import { makeDirectories } from '../../nodejs/directory.js';
 import type { EngineName } from '../../replica/engine/engine.js';
 import { describeSystemError } from '../../runtime/errors.js';
-import type { Moment } from '../../backup/archive/archive.js';
+import type { Archive, Moment, Target } from '../../backup/archive/archive.js';
+import { LatestStates } from '../../backup/archive/latest.js';
 import { planRestore, type PlannedRestore, type RestoredMembers } from '../../backup/archive/restores.js';
 import type { GapEnd } from '../../backup/archive/users-at.js';
 import type { MemberOption } from '../../bootstrap/members.js';
 import { saveRestoredAsEtcd } from '../../backup/restore/restore.js';
+import { chooseHistory } from '../archive/live-history.js';
 import { findMoment, momentText, openArchive } from '../archive/moment.js';
 import { formatTime } from '../archive/time.js';
 import { uncertaintyWarnings, usersGapText } from '../archive/uncertainty.js';
-import { wrongUsage, type ExitCode } from '../errors.js';
+import { storageFailure, wrongUsage, type ExitCode } from '../errors.js';
 import type { Terminal } from '../terminal.js';
 import { fileFailure, printFields, saveFile } from './commands.js';
 
 interface ArchiveFlags {
   readonly dataDir: string;
   /** Unix time in milliseconds. */
-  readonly at?: number;
+  readonly at?: number | 'latest';
   readonly atRevision?: number;
   readonly history?: string;
   readonly users?: GapEnd;
@@ -40,6 +42,8 @@ export interface RestoreFlags extends ArchiveFlags {
 }
 
 export interface ArchivedRestore extends PlannedRestore {
+  /** The same on every machine and at any time, unlike `latest`. */
+  readonly target: Target;
   readonly moment: Moment;
   readonly bumpRevision: number;
   readonly warnings: readonly string[];
@@ -75,6 +79,33 @@ function planWarnings({ isRepeated, isOvertaken }: PlannedRestore): string[] {
   return warnings;
 }
 
+function requestedTarget({ at, atRevision }: ArchiveFlags): Target | 'latest' | undefined {
+  if (at === undefined) return atRevision === undefined ? undefined : { revision: atRevision };
+  return at === 'latest' ? at : { timeMs: at };
+}
+
+/** Finds the state that `synod backup verify` rehearses. @throws CommandFailure unless that is the end of the archive */
+async function latestTarget(
+  archive: Archive,
+  name: string | undefined,
+): Promise<{ readonly target: Target; readonly history: string }> {
+  const { directory, problems } = archive;
+  const states = await LatestStates.in(archive);
+  const history = chooseHistory(states, name);
+  const latest = await states.find(history).catch((error: unknown) => {
+    throw fileFailure(error, directory);
+  });
+  if (latest === undefined)
+    throw storageFailure(
+      [`${directory} has nothing that can be restored`, ...problems.slice(0, 3)].join('; '),
+    );
+  if (latest.moment === undefined)
+    throw wrongUsage(
+      `the latest state is in the backup ${latest.file.path}, which no archive continues; restore that file, without --at`,
+    );
+  return { target: latest.moment.target, history: history.id };
+}
+
 /** Returns undefined for the restore of a single file. @throws CommandFailure */
 export async function archivedRestore(
   path: string,
@@ -82,20 +113,23 @@ export async function archivedRestore(
   members: RestoredMembers,
   terminal: Terminal,
 ): Promise<ArchivedRestore | undefined> {
-  const { at, atRevision } = flags;
-  const target = at === undefined ? atRevision && { revision: atRevision } : { timeMs: at };
+  const requested = requestedTarget(flags);
   const isDirectory = (await stat(path)).isDirectory();
-  if (isDirectory !== Boolean(target))
+  if (isDirectory !== Boolean(requested))
     throw wrongUsage(
       isDirectory
-        ? `${path} is a directory; add --at or --at-revision, or name a file. \`synod backup list\` shows both`
+        ? `${path} is a directory; add --at or --at-revision, or name a file. \`synod backup list\` shows both, and --at latest restores the newest moment`
         : '--at and --at-revision need the backup directory, not a file',
     );
-  if (!target && (flags.history ?? flags.users ?? flags.restoreId) !== undefined)
+  if (!requested && (flags.history ?? flags.users ?? flags.restoreId) !== undefined)
     throw wrongUsage('--history, --users and --restore-id need the backup directory, not a file');
-  if (!target) return undefined;
+  if (!requested) return undefined;
   const archive = await openArchive(path);
-  const moment = await findMoment(archive, target, flags);
+  const { target, history } =
+    requested === 'latest'
+      ? await latestTarget(archive, flags.history)
+      : { target: requested, history: flags.history };
+  const moment = await findMoment(archive, target, { users: flags.users, history, offersLatest: true });
   checkUsers(moment);
   const planned = await planRestore(archive, moment, members, flags.restoreId);
   if (planned === undefined)
@@ -111,13 +145,23 @@ export async function archivedRestore(
         ),
       );
   const warnings = [...uncertaintyWarnings(moment), ...planWarnings(planned)];
+  if (requested === 'latest')
+    for (const problem of archive.problems.slice(0, 3))
+      warnings.push(`later moments may be lost: ${problem}`);
   if (!flags.json) {
     terminal.note(`restoring ${momentText(moment)}`);
     terminal.note(planText(planned));
   }
   for (const warning of warnings) terminal.note(`warning: ${warning}`);
   // A restored store is one revision beyond its keys.
-  return { ...planned, record, moment, warnings, bumpRevision: planned.startRevision - moment.revision - 1 };
+  return {
+    ...planned,
+    record,
+    target,
+    moment,
+    warnings,
+    bumpRevision: planned.startRevision - moment.revision - 1,
+  };
 }
 
 export const archivedFields = ({

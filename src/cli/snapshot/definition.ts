@@ -88,8 +88,8 @@ export const snapshotDefinition = (): CommandGroup => ({
         ).default(undefined, String(defaultRevisionBump)),
         valueOption(
           '--at <time>',
-          'for a backup directory: a time such as "2026-12-30 14:05" or "10m ago"',
-          (text) => parseTime(text),
+          'for a backup directory: latest, or a time such as "2026-12-30 14:05" or "10m ago"',
+          (text) => (text === 'latest' ? text : parseTime(text)),
         ).conflicts(notWithArchive),
         valueOption(
           '--at-revision <revision>',

@@ -4,10 +4,14 @@ import { shellWord } from '../format.js';
 import type { ArchivedRestore, RestoreFlags } from './archived.js';
 
 /** The command without its group and member. A relative time would name another moment on each machine. */
-function sharedCommand(directory: string, flags: RestoreFlags, { id, moment }: ArchivedRestore): string {
+function sharedCommand(
+  directory: string,
+  flags: RestoreFlags,
+  { id, target, moment }: ArchivedRestore,
+): string {
   const values = {
-    at: flags.at === undefined ? undefined : formatTime(flags.at),
-    'at-revision': flags.atRevision,
+    at: 'timeMs' in target ? formatTime(target.timeMs) : undefined,
+    'at-revision': 'revision' in target ? target.revision : undefined,
     history: moment.history.id,
     users: moment.uncertainty.users?.taken,
     'restore-id': id,

@@ -207,7 +207,8 @@ function targetOf({ dataDir, id, peers, replicas, port, at, atRevision }: Restor
     directories: [{ id, directory: dataDir }],
     layout: undefined,
     next: (clusterId) =>
-      `${(at ?? atRevision) === undefined ? 'restore the other replicas from the same file and with the same --bump-revision; ' : ''}start this one with:\n` +
+      `${(at ?? atRevision) === undefined ? 'restore the other replicas from the same file and with the same --bump-revision; ' : ''}start this one without --join, and with the flags below in place of its old ones. ` +
+      'They are not complete: keep all its other settings, such as those of TLS, client addresses and backups:\n' +
       `  ${ownCommand()} serve --id ${id} --peers ${list} --cluster-id ${clusterId} --data-dir ${dataDir}`,
   };
 }

@@ -12,6 +12,7 @@ import { FakeTerminal, runCommandLine } from '../../cli/fake-terminal.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../../system/processes/temporary-directory.js';
 import { Groups } from '../../support/groups.js';
 import { hangLimitMs } from '../../support/run-settings.js';
+import { until } from '../../support/until.js';
 import { callAt } from '../../support/users.js';
 import { archivedThrough, contentOf, restore } from './archived-cluster.js';
 
@@ -128,6 +129,52 @@ describe('an archive of revisions', () => {
         refused.exitCode,
         (await restore(directory.path, archive, '--at', nearest)).exitCode,
       ]).to.deep.equal([exitCodes.storage, 0]);
+    }));
+
+  it('restores the latest moment, and names it for the other members and for a time after the end', () =>
+    Groups.with({ groups: 1, optionsOf: () => archiving() }, async (groups) => {
+      const client = etcdAt(groups)(1);
+      await archivedThrough(archive, 1);
+      const { revision } = (await client.put(put('last', 'x'))).header!;
+      await archivedThrough(archive, revision);
+      const content = await contentOf(client);
+      await groups.stop(1);
+
+      const late = await restore(directory.path, archive, '--at', '2999-01-01 00:00');
+      expect(late.exitCode).to.equal(exitCodes.storage);
+      expect(late.stderr).to.include(`it ends at revision ${revision}, which --at latest restores`);
+      const latest = await restore(directory.path, archive, '--at', 'latest');
+      expect(await latest.use((copy) => contentOf(copy))).to.deep.equal(content);
+
+      const place = ['--data-dir', join(directory.path, 'one'), '--id', '1', '--peers', '1=a:1,2=b:1'];
+      const { stderr } = await runCommandLine(['snapshot', 'restore', archive, '--at', 'latest', ...place]);
+      expect(stderr).to.match(/^ {2}synod snapshot restore \S+ --at '\d{4}-.* --id 2 /m);
+    }));
+
+  it('does not take the end of the archive for the latest moment if a backup is newer', () => {
+    let isArchiving = true;
+    const optionsOf = () => archiving({ intervalMs: 1000, archive: isArchiving });
+    return Groups.with({ groups: 1, optionsOf }, async (groups) => {
+      await archivedThrough(archive, 1);
+      await groups.stop(1);
+      isArchiving = false;
+      await groups.start(1);
+      await etcdAt(groups)(1).put(put('not archived', 'x'));
+      // The next backup can have begun before the write.
+      const count = files('.db').length + 2;
+      await until('a backup has the write', hangLimitMs, () => files('.db').length >= count || undefined);
+      await groups.stop(1);
+      const { exitCode, stderr } = await restore(directory.path, archive, '--at', 'latest');
+      expect(exitCode).to.equal(exitCodes.usage);
+      expect(stderr).to.match(/the latest state is in the backup \S+\.db, .*; restore that file/);
+    });
+  });
+
+  it('says that the printed start command lacks the usual settings', () =>
+    Groups.with({ groups: 1, optionsOf: () => archiving() }, async () => {
+      await archivedThrough(archive, 1);
+      const { stderr } = await restore(directory.path, archive, '--at-revision', '1');
+      expect(stderr).to.match(/keep all its other settings, such as those of TLS.*\n {2}\S*synod serve /);
     }));
 
   it('goes on after a restart, and names the last moment before a damaged or missing file', () =>
