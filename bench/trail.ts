@@ -43,7 +43,7 @@ async function latenciesDuring(work: Promise<unknown>): Promise<number[]> {
 
 async function timed(command: string, ...words: string[]): Promise<number> {
   const beganMs = performance.now();
-  const line = [programIn(ownCheckout), command, ...words, '--endpoints', endpoints[0] ?? ''];
+  const line = [programIn(ownCheckout), command, ...words, '--json', '--endpoints', endpoints[0] ?? ''];
   const { stdout } = await promisify(execFile)(process.execPath, line);
   if (command === 'history' && !stdout.includes('127.0.0.1'))
     throw new Error(`the author is missing: ${stdout}`);

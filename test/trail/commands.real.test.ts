@@ -6,6 +6,7 @@ import { AuthService, KVService, MaintenanceService } from '../../gen/etcdserver
 import { TrailServiceService } from '../../gen/synod/trail/v1/trail.js';
 import { OptionsError, startReplica } from '../../src/server/index.js';
 import { EtcdClient, failure, put, puts, range, remove, txn } from '../api/etcd/etcd-client.js';
+import { archivedThrough } from '../backup/archive/archived-cluster.js';
 import { FakeTerminal, runCommandLine } from '../cli/fake-terminal.js';
 import { flaggedCluster, type FlaggedCluster } from '../system/processes/flagged-cluster.js';
 import { Groups } from '../support/groups.js';
@@ -64,7 +65,19 @@ describe('a cluster in which only replica 1 has a trail', () => {
     expect((await runClient(['undo', 'undo/', '--to', time, ...at])).stderr).to.include('is compacted');
   });
 
-  it('shows the time and the author of compacted changes, in columns that keep their places for scripts', async () => {
+  it('names the revision before a change if the time of an undo is exactly that of the change', async () => {
+    await synod('put', 'exact/a', 'good', ...at);
+    const earlier = await moment();
+    await synod('del', 'exact/a', ...at);
+    const [deletion] = (await history('exact/a', ...at)).changes;
+    const undo = (to: string) => runClient(['undo', 'exact/', '--to', to, ...at]);
+    const { stderr } = await undo(deletion!.time!);
+    expect(stderr).to.include(`are kept; to undo them too, use --to ${deletion!.revision - 1}\n`);
+    expect((await undo(`${deletion!.revision - 1}`)).stdout).to.include('restore "exact/a"');
+    expect((await undo(earlier)).stderr).not.to.include('are kept');
+  });
+
+  it('shows the time and the author of compacted changes, in a pipe only on request, so that the key stays last for scripts', async () => {
     const client = cluster.client(2);
     const { ID } = await client.leaseGrant({ ID: 0x694dn, TTL: 1n });
     const beforeMs = Date.now();
@@ -89,9 +102,14 @@ describe('a cluster in which only replica 1 has a trail', () => {
             .split(/ {2,}/),
         );
     expect(cells(await synod('history', 'config/a', ...at))).to.deep.equal([
-      ['REVISION', 'KIND', 'SIZE', 'KEY', 'TIME', 'BY'],
-      ['N', 'delete', '-', '"config/a"', 'T', 'expiry of lease 694d'],
-      ['N', 'create', '12B', '"config/a"', 'T', '127.0.0.1'],
+      ['REVISION', 'KIND', 'SIZE', 'KEY'],
+      ['N', 'delete', '-', '"config/a"'],
+      ['N', 'create', '12B', '"config/a"'],
+    ]);
+    expect(cells(await synod('history', 'config/a', '--wide', ...at))).to.deep.equal([
+      ['REVISION', 'TIME', 'BY', 'KIND', 'SIZE', 'KEY'],
+      ['N', 'T', 'expiry of lease 694d', 'delete', '-', '"config/a"'],
+      ['N', 'T', '127.0.0.1', 'create', '12B', '"config/a"'],
     ]);
     const { stdout } = await runClient(
       ['history', 'config/a', ...at],
@@ -273,6 +291,30 @@ describe('a cluster in which only replica 1 has a trail', () => {
       expect((await runClient(['history', 'private', '--by', 'root', ...as('root')])).stderr).to.include(
         '--by needs',
       );
+    });
+  });
+});
+
+describe('a replica with a trail and an archive', () => {
+  it('shows times with --archive at which the archive has the change, and hints at the time before', async () => {
+    let path = '';
+    const prepare = (directory: string) => Promise.resolve(void (path = directory));
+    const optionsOf = () => ({
+      trail: { directory: join(path, 'trail') },
+      backups: { directory: join(path, 'backups'), archive: true },
+    });
+    await Groups.with({ groups: 1, prepare, optionsOf }, async (groups) => {
+      const archive = join(path, 'backups');
+      const at = ['--archive', archive, '--endpoints', groups.endpoints(1).join()];
+      const call = callAt(groups.endpoints(1)[0]!);
+      await archivedThrough(archive, 1);
+      await archivedThrough(archive, (await call(KVService.put, put('a', '1'))).header!.revision);
+      await archivedThrough(archive, (await call(KVService.deleteRange, remove('a'))).header!.revision);
+      const [deletion] = (await history('a', ...at)).changes;
+      const { stderr } = await runClient(['undo', 'a', '--to', deletion!.time!, ...at]);
+      expect(stderr).to.include(`that time is revision ${deletion!.revision},`);
+      const earlier = /to undo them too, use --to '(.*)'/.exec(stderr)![1]!;
+      expect(await synod('undo', 'a', '--to', earlier, ...at)).to.include('restore "a"');
     });
   });
 });

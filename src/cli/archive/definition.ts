@@ -77,6 +77,7 @@ export const historyDefinition = (): CommandDefinition => ({
     ),
     historyOption(),
     new Option('--by <author>', 'only changes by this user, address, or user@address; needs an audit trail'),
+    new Option('--wide', 'print the times and authors of an audit trail also into a pipe or a file'),
     valueOption('--before <revision>', 'only changes before this revision', parseRevision),
     valueOption('--limit <count>', 'number of lines', integer(1, 10_000)).default(50),
   ],

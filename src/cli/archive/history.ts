@@ -29,6 +29,7 @@ interface HistoryFlags extends ClientFlags {
   readonly history?: string;
   readonly before?: number;
   readonly by?: string;
+  readonly wide?: boolean;
   readonly limit: number;
 }
 
@@ -79,12 +80,12 @@ function byText(record: Change | undefined): string {
 
 type Column = 'REVISION' | 'TIME' | 'BY' | 'KIND' | 'SIZE' | 'KEY';
 
-/** A script can count on the places of the columns that it gets without a trail, so only a terminal has the new ones between them. */
-function columnsOf(hasArchive: boolean, hasTrail: boolean, { isOutputTerminal }: Terminal): Column[] {
-  const all: Column[] = ['REVISION', 'TIME', 'BY', 'KIND', 'SIZE', 'KEY'];
-  const usual = all.filter((column) => column !== 'BY' && (hasArchive || column !== 'TIME'));
-  if (!hasTrail) return usual;
-  return isOutputTerminal ? all : [...usual, ...all.filter((column) => !usual.includes(column))];
+/** Scripts read fields by number, and the rest of a line as the key, so a pipe gets the columns of the trail only on request. */
+function columnsOf(flags: HistoryFlags, hasTrail: boolean, { isOutputTerminal }: Terminal): Column[] {
+  const isWide = isOutputTerminal === true || flags.wide === true || flags.by !== undefined;
+  if (hasTrail && isWide) return ['REVISION', 'TIME', 'BY', 'KIND', 'SIZE', 'KEY'];
+  if (flags.archive !== undefined) return ['REVISION', 'TIME', 'KIND', 'SIZE', 'KEY'];
+  return ['REVISION', 'KIND', 'SIZE', 'KEY'];
 }
 
 function tableOf(
@@ -170,7 +171,8 @@ export async function historyCommand(
   const records = recorded && new Map(recorded.changes.map((change) => [change.revision, change]));
   const origins: Origins = {
     records,
-    timeOf: (revision) => records?.get(revision)?.timeMs ?? archived.timeOf(revision),
+    // A restore or an undo from the archive goes by its times, which are later than those of the trail.
+    timeOf: (revision) => archived.timeOf(revision) ?? records?.get(revision)?.timeMs,
   };
 
   const collected = new HistoryLines(flags.limit, origins.timeOf, (revision) =>
@@ -199,7 +201,7 @@ export async function historyCommand(
   const hasArchive = flags.archive !== undefined;
   const changes = lines.map((line) => jsonOf(line, origins));
   const json = { changes, hasMore, gaps, ...(recorded && { trailGaps: recorded.gaps }) };
-  const columns = columnsOf(hasArchive, recorded !== undefined, terminal);
+  const columns = columnsOf(flags, recorded !== undefined, terminal);
   const exitCode = printResult(
     terminal,
     flags,

@@ -99,3 +99,14 @@ export async function revisionAt(timeMs: number, flags: ClientFlags, terminal: T
       throw wrongUsage(`a time needs the archive, or a member with --trail-dir; ${advice}`);
   }
 }
+
+/** Returns undefined unless a trail knows the revision just before that time. @throws CommandFailure */
+export async function revisionBefore(
+  timeMs: number,
+  flags: ClientFlags,
+  terminal: Terminal,
+): Promise<number | undefined> {
+  const request = { timeMs: Math.max(0, timeMs - 1) };
+  const response = responseOf(await callAnyReplica(service.findRevision, request, flags, terminal), flags);
+  return response?.problem === Problem.UNSPECIFIED ? response.revision : undefined;
+}

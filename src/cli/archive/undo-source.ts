@@ -2,8 +2,9 @@
 
 import type { Clerk } from '../../client/clerk.js';
 import type { CallLimits } from '../../client/calls/retry-loop.js';
-import type { Target } from '../../backup/archive/archive.js';
+import type { Moment, Target } from '../../backup/archive/archive.js';
 import type { ClientFlags } from '../client.js';
+import { shellWord } from '../format.js';
 import { refused } from '../shards/calls.js';
 import type { Terminal } from '../terminal.js';
 import { hasReason, savedStates, type KeyState, type States } from '../../backup/key-states.js';
@@ -13,7 +14,8 @@ import { momentText } from './moment.js';
 import { presentRevision } from './present.js';
 import { undoSteps, type UndoStep } from '../../backup/undo/plan.js';
 import type { Selection } from '../../backup/undo/selection.js';
-import { revisionAt } from './trail.js';
+import { formatTime } from './time.js';
+import { revisionAt, revisionBefore } from './trail.js';
 
 export interface SourceFlags extends ClientFlags {
   readonly to: Target;
@@ -35,6 +37,8 @@ export interface Undo {
   readonly seen: number;
   /** That of the revision `to`, if it is read from the archive. */
   readonly history: string | undefined;
+  /** If `--to` is exactly the time of a change, a value for it that undoes that change too. */
+  readonly earlierTo: string | undefined;
   /** In the order of their keys. */
   readonly steps: AsyncIterable<UndoStep>;
 }
@@ -85,6 +89,19 @@ async function targetOf({ flags, terminal }: Context): Promise<Target> {
   return { revision };
 }
 
+/** A time that was copied from `synod history` is usually that of the change to undo. @throws CommandFailure */
+async function earlierTarget(
+  revision: number,
+  moment: Moment | undefined,
+  { flags, terminal }: Context,
+): Promise<string | undefined> {
+  if ('revision' in flags.to) return undefined;
+  const { timeMs } = flags.to;
+  if (moment !== undefined) return moment.timeMs === timeMs ? shellWord(formatTime(timeMs - 1)) : undefined;
+  const before = await revisionBefore(timeMs, flags, terminal);
+  return before !== undefined && before < revision ? `${before}` : undefined;
+}
+
 /** @throws CommandFailure, ClerkError */
 export async function readUndo(selection: Selection, context: Context): Promise<Undo> {
   const { clerk, limits, flags, terminal } = context;
@@ -120,6 +137,7 @@ export async function readUndo(selection: Selection, context: Context): Promise<
     to: revision,
     seen,
     history: source.readsLive ? undefined : source.moment.history.id,
+    earlierTo: await earlierTarget(revision, moment, context),
     steps: undoSteps(lists, { seenRevision: seen, deletesNew: flags.deleteNew === true }),
   };
 }

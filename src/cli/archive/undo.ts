@@ -88,6 +88,8 @@ export async function undoCommand(
   try {
     const undo = await call(yes ? 'undo' : 'list', flags, terminal, run);
     for (const warning of selection.warnings) report.warn(warning);
+    if (undo.earlierTo !== undefined)
+      report.warn(`the changes at exactly that time are kept; to undo them too, use --to ${undo.earlierTo}`);
     if (report.has('too-large'))
       report.warn(
         'a key with its compare exceeds the request limit; raise --max-request-bytes, and run the same command again',

@@ -89,7 +89,9 @@ describe('the trails of three processes', () => {
     );
     await lose(3);
     expect(await authors()).to.deep.equal(['unknown', 'unknown']);
-    expect((await runClient(['history', 'key', ...at(1)])).stdout).to.match(/"key" +- +unknown\n/);
+    expect((await runClient(['history', 'key', '--wide', ...at(1)])).stdout).to.match(
+      / - +unknown .*"key"\n/,
+    );
     expect((await runClient(['undo', 'key', '--to', time, ...at(1)])).stderr).to.include(
       'the trail has a gap',
     );

@@ -43,7 +43,8 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
     {
       command: 'synod history',
       before: `./synod put config/a 1; moment=$(date '+%F %T.%3N'); sleep 0.01; ./synod del config/a`,
-      prints: /delete .* 127\.0\.0\.1$/m,
+      append: '--wide',
+      prints: / 127\.0\.0\.1 +delete /,
     },
     { command: 'synod undo', replace: { "'1m ago'": '"$moment"' }, prints: /^restore "config\/a"$/m },
   ],

@@ -9,7 +9,11 @@ export const tutorial: readonly Rule[] = [
   { command: /^\.\/synod (get|list)|^etcdctl/, untilShown },
   { command: 'watch', append: '| tee changes', ready: /blue\n.*large\n/ },
   { command: 'del config/color', before: `moment=$(date '+%F %T.%3N'); sleep 0.01` },
-  { command: 'history', prints: /^(?=.* delete )(?=.* 127\.0\.0\.1\b)\d+ .*"config\/color"/m },
+  {
+    command: 'history',
+    append: '--wide',
+    prints: /^(?=.* delete )(?=.* 127\.0\.0\.1\b)\d+ .*"config\/color"/m,
+  },
   { command: 'undo', replace: { TIME: '"$moment"' }, after: './synod get config/color | grep -x green' },
   { command: 'del', after: `${watched('put config/color\\tgreen')} && ${watched('delete config/size')}` },
   { command: 'lease show', prints: /^workers\/a$/m },
