@@ -325,9 +325,9 @@ export class OmnipaxosPeer {
     return this.#slowMemberRules.slowMembers;
   }
 
-  /** Whether a peer is connected, and none of the latest probes to it was late. */
-  isSteady(peer: ReplicaId): boolean {
-    return this.#probes.isSteady(peer);
+  /** See `Probes.areMostPrompt`. */
+  areMostPrompt(peers: readonly ReplicaId[]): boolean {
+    return this.#probes.areMostPrompt(peers);
   }
 
   /** How many election timeouts a silent peer is waited for at present. */

@@ -93,6 +93,19 @@ export class Probes {
     return core.isConnected(id) && this.#peers.get(id)?.link.isSteady(clock.now()) !== false;
   }
 
+  /** Whether no other voter responds more promptly than one of these. A busy replica finds all its peers equally late. */
+  areMostPrompt(ids: readonly ReplicaId[]): boolean {
+    const { me, core } = this.#options;
+    const worst = Math.min(...ids.map((id) => this.#promptnessOf(id)));
+    return core.epoch.voters.every((id) => id === me || ids.includes(id) || this.#promptnessOf(id) <= worst);
+  }
+
+  /** 2 without recent delays, 1 with a few, and 0 with many or without a connection. */
+  #promptnessOf(id: ReplicaId): number {
+    if (this.isSteady(id)) return 2;
+    return this.#options.core.isConnected(id) && !this.#peerOf(id).link.history.isDisturbed ? 1 : 0;
+  }
+
   /** Heartbeats alone do not count, because their sender may hear a leader that has been deposed. */
   hearsLeader(id: ReplicaId): boolean {
     const peer = this.#peers.get(id);

@@ -261,7 +261,7 @@ export class ReadBarrier {
   #steadyConfirmersOf({ confirmed }: Round): readonly ReplicaId[] | undefined {
     const { peer } = this.#options;
     const confirmers = confirmed.filter((id) => id !== peer.registry.me);
-    return confirmers.every((id) => peer.isSteady(id)) ? confirmers : undefined;
+    return peer.areMostPrompt(confirmers) ? confirmers : undefined;
   }
 
   #respond(follower: ReplicaId, number: number, end: Slot): void {

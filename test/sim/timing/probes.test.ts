@@ -4,7 +4,7 @@ import type { OmnipaxosEngine } from '../../../src/replica/engine/omnipaxos-engi
 import { replicaId } from '../../../src/replicated-log/ids.js';
 import { seed } from '../../support/run-settings.js';
 import type { SimulatedCluster } from '../../support/simulated-cluster.js';
-import { healthyCluster, OpenLoopClients, throttle } from './ailments.js';
+import { healthyCluster, OpenLoopClients, othersThan, repeat, throttle } from './ailments.js';
 
 /** Passes each message between replicas through `change` before it is sent. */
 function intercept(
@@ -56,12 +56,29 @@ describe(`Probes between voters (seed ${seed})`, () => {
     expect([...probed]).to.have.members([1, 2].map((id) => cluster.machine(id).host));
   });
 
+  it('do not make the leader ask both followers to confirm each read if both are busy', async () => {
+    const cluster = await healthyCluster(3, seed);
+    const leader = cluster.proposer;
+    for (const id of othersThan(cluster, leader))
+      repeat(cluster, 100, () => cluster.machine(id).process!.work(50));
+    const clients = new OpenLoopClients(cluster, Array<number>(8).fill(leader));
+    await cluster.pass(4000);
+    const asked: number[] = [];
+    intercept(cluster, (message, from) => {
+      if (message.kind === 'confirm' && from === cluster.machine(leader).host) asked.push(message.number);
+      return message;
+    });
+    await clients.measure(3000);
+    // Both are asked once in each election timeout.
+    expect(asked.length / new Set(asked).size).to.be.within(1, 1.5);
+  });
+
   it('say nothing about a member that has returned as 0.6.0', async () => {
     const cluster = await healthyCluster(3, seed);
     const { peer } = cluster.replica(1).engine as OmnipaxosEngine;
     const recover = throttle(cluster, 3);
     await new OpenLoopClients(cluster, [1]).measure(1000);
-    expect(peer.isSteady(replicaId(3))).to.equal(false);
+    expect(peer.areMostPrompt([replicaId(3)])).to.equal(false);
     recover();
     await cluster.pass(100);
     cluster.crash(3);
@@ -70,6 +87,6 @@ describe(`Probes between voters (seed ${seed})`, () => {
     );
     cluster.boot(3);
     await cluster.pass(5000);
-    expect(peer.isSteady(replicaId(3))).to.equal(true);
+    expect(peer.areMostPrompt([replicaId(3)])).to.equal(true);
   });
 });
