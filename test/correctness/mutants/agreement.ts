@@ -119,6 +119,8 @@ export const agreementMutants: readonly Mutant[] = [
     name: 'decided-by-any-vote',
     rule: 'Paxos: a decision that names a ballot decides the value of a vote under this ballot only',
     engine,
+    // Random faults hardly ever make an acceptor with another value miss one Accept and receive the next.
+    detectedBy: 'engines/paxos/early-prepare',
     edits: [
       {
         file: 'engines/paxos/decisions.js',

@@ -1,6 +1,20 @@
-import type { Mutant } from './mutant.js';
+import { frequentFault, type Mutant } from './mutant.js';
 
 const engine = 'paxos';
+
+/** Otherwise peers would report how far the log reached. */
+const lostFramesNotReported = [
+  {
+    file: 'replica/membership/admission.js',
+    find: 'own.durableLsn > registry.durableLsn',
+    replace: 'own.durableLsn < 0',
+  },
+  {
+    file: 'replica/membership/admission.js',
+    find: 'own.earlierDurableLsn > recoveredLsn',
+    replace: 'own.earlierDurableLsn < 0',
+  },
+];
 
 /** Mutants of persistence and recovery. */
 export const durabilityMutants: readonly Mutant[] = [
@@ -116,6 +130,7 @@ export const durabilityMutants: readonly Mutant[] = [
     name: 'refused-frame-acknowledged',
     rule: 'R15: nothing of a frame is acknowledged whose write was refused for lack of space',
     engine,
+    setting: [frequentFault('full-disk')],
     edits: [
       {
         file: 'storage/wal/group-commit.js',
@@ -247,6 +262,12 @@ export const durabilityMutants: readonly Mutant[] = [
     name: 'damage-cut-as-torn',
     rule: 'R6: an invalid last frame is truncated only if one of its sectors is all zero',
     engine,
+    // All damage is in the last sector of the log.
+    setting: [
+      frequentFault('damage'),
+      { file: 'sim/disk/damage.js', find: 'switch (random.below(5))', replace: 'switch (2)' },
+      ...lostFramesNotReported,
+    ],
     edits: [
       {
         file: 'storage/wal/segment-scan.js',
@@ -271,19 +292,7 @@ export const durabilityMutants: readonly Mutant[] = [
     name: 'shortened-segment-cut-as-torn',
     rule: 'R6: a segment shorter than its header states is damage, not the end of the log',
     engine,
-    // Otherwise peers would report how far the log reached.
-    setting: [
-      {
-        file: 'replica/membership/admission.js',
-        find: 'own.durableLsn > registry.durableLsn',
-        replace: 'own.durableLsn < 0',
-      },
-      {
-        file: 'replica/membership/admission.js',
-        find: 'own.earlierDurableLsn > recoveredLsn',
-        replace: 'own.earlierDurableLsn < 0',
-      },
-    ],
+    setting: lostFramesNotReported,
     edits: [
       {
         file: 'storage/wal/segment-chain.js',

@@ -1,4 +1,4 @@
-import { frequentCopies, type Mutant } from './mutant.js';
+import { frequentCopies, frequentUpgrades, type Mutant } from './mutant.js';
 
 const engine = 'paxos';
 
@@ -49,20 +49,8 @@ export const logMutants: readonly Mutant[] = [
     name: 'copies-unknown-after-upgrade',
     rule: 'R8: a copy of a write is recognized, although a later state version hashes writes in another way',
     engine,
-    // Most clusters are upgraded, and all of these from the last version with the earlier hash.
-    setting: [
-      ...frequentCopies,
-      {
-        file: 'sim/faults/schedule.js',
-        find: "1.5, durationMs: [10, 5000], draw: () => ({ kind: 'upgrade'",
-        replace: "15, durationMs: [10, 5000], draw: () => ({ kind: 'upgrade'",
-      },
-      {
-        file: 'sim/simulate.js',
-        find: "stateVersions.minimum + simulation.randomFor('earlier software').below(earlierStateVersions)",
-        replace: '2',
-      },
-    ],
+    // State version 2 is the last one with the earlier hash.
+    setting: [...frequentCopies, ...frequentUpgrades],
     edits: [
       {
         file: 'state/writes/write-identity.js',

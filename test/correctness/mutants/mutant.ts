@@ -53,6 +53,31 @@ export const frequentCopies: readonly Edit[] = [
   },
 ];
 
+/** A setting in which a rare fault is about every fourth one. */
+export const frequentFault = (kind: 'damage' | 'full-disk' | 'restore'): Edit => ({
+  file: 'sim/faults/schedule.js',
+  find: '...sessionFaults,',
+  replace: `...sessionFaults, {
+    weight: 12,
+    durationMs: [300, 3000],
+    draw: (random) => ({ kind: '${kind}', victim: victim(random) }),
+  },`,
+});
+
+/** A setting in which most clusters are upgraded, and all of these from state version 2. */
+export const frequentUpgrades: readonly Edit[] = [
+  {
+    file: 'sim/faults/schedule.js',
+    find: "1.5, durationMs: [10, 5000], draw: () => ({ kind: 'upgrade'",
+    replace: "15, durationMs: [10, 5000], draw: () => ({ kind: 'upgrade'",
+  },
+  {
+    file: 'sim/simulate.js',
+    find: "stateVersions.minimum + simulation.randomFor('earlier software').below(earlierStateVersions)",
+    replace: '2',
+  },
+];
+
 /** All substitutions of a mutant. */
 export const allEditsOf = ({ setting = [], edits }: Mutant): readonly Edit[] => [...setting, ...edits];
 

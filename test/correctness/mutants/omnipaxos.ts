@@ -225,6 +225,8 @@ export const omnipaxosMutants: readonly Mutant[] = [
     name: 'omni-truncation-not-replayed',
     rule: 'R6: entries truncated before a crash stay truncated',
     engine,
+    // In a simulation, new entries overwrite the truncated ones before a crash comes.
+    detectedBy: 'engines/omnipaxos/recovery',
     edits: [
       {
         file: 'engines/omnipaxos/recovery.js',

@@ -33,6 +33,14 @@ export const peerMessageMutants: readonly Mutant[] = [
     rule: 'A log that does not continue the own one is refused',
     engine: 'omnipaxos',
     hasImpostor: true,
+    // Few frames are an AcceptSync.
+    setting: [
+      {
+        file: 'sim/faults/impostor.js',
+        find: 'this.#isDue(interval.frames)',
+        replace: "this.#isDue(message.kind === 'accept-sync' ? 2 : interval.frames)",
+      },
+    ],
     edits: [
       {
         file: 'engines/omnipaxos/message-checks.js',

@@ -1,4 +1,4 @@
-import { frequentCopies, type Mutant } from './mutant.js';
+import { frequentCopies, frequentFault, type Mutant } from './mutant.js';
 
 const engine = 'paxos';
 
@@ -216,12 +216,18 @@ export const readMutants: readonly Mutant[] = [
     name: 'session-ids-repeat-after-restore',
     rule: 'R8: no two clusters issue the same session id, not even from the same backup',
     engine,
-    edits: [{ file: 'state/sessions/sessions.js', find: 'this.#nextClientId += idOffset;', replace: '' }],
+    setting: [frequentFault('restore')],
+    // The random gaps between later ids would keep the clusters apart as well.
+    edits: [
+      { file: 'state/sessions/sessions.js', find: 'this.#nextClientId += idOffset;', replace: '' },
+      { file: 'state/parts/sessions.js', find: 'if (version.hasSessionIdGaps)', replace: 'if (false)' },
+    ],
   },
   {
     name: 'sent-again-to-the-restored-cluster',
     rule: 'R8: a write that may have been executed before a restore is not sent again after it',
     engine,
+    setting: [frequentFault('restore')],
     edits: [
       {
         file: 'client/calls/retry-loop.js',

@@ -1,4 +1,4 @@
-import type { Mutant } from './mutant.js';
+import { frequentUpgrades, type Mutant } from './mutant.js';
 
 /** Mutants of upgrades, of the snapshots that follow them, and of the limits in the state. */
 export const upgradeMutants: readonly Mutant[] = [
@@ -6,6 +6,7 @@ export const upgradeMutants: readonly Mutant[] = [
     name: 'converted-keys-joined',
     rule: 'R12: keys that an upgrade has converted stay apart in a snapshot, although they share their revision',
     engine: 'omnipaxos',
+    setting: frequentUpgrades,
     edits: [{ file: 'state/snapshot/reader.js', find: ' && one.key.text === other.key.text', replace: '' }],
   },
   {

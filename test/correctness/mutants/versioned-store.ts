@@ -162,17 +162,8 @@ export const versionedStoreMutants: readonly Mutant[] = [
     name: 'gap-after-an-installed-snapshot',
     rule: 'watches: a watch ends if the history has lost changes that it has not received',
     engine,
-    // Watches stay at replicas that are cut off for long, and these need a snapshot sooner.
-    setting: [
-      {
-        file: 'sim/clusters/api.js',
-        find: 'toleratedTimeouts = 60',
-        replace: 'toleratedTimeouts = 3000',
-      },
-      { file: 'sim/clusters/voting-cluster.js', find: 'historyBytes: 8000', replace: 'historyBytes: 3000' },
-      { file: 'sim/clusters/voting-cluster.js', find: 'LimitBytes: 12_000', replace: 'LimitBytes: 3000' },
-      { file: 'sim/plan.js', find: 'slots: 12 + random.below(25)', replace: 'slots: 4 + random.below(4)' },
-    ],
+    // Simulated watches hardly ever stay at a replica until it installs a snapshot.
+    detectedBy: 'api/etcd/watch-compaction',
     edits: [
       { file: 'api/etcd/watch-feed.js', find: 'if (watcher.next >= historyRevision)', replace: 'if (true)' },
     ],
@@ -225,6 +216,12 @@ export const versionedStoreMutants: readonly Mutant[] = [
     // The check of the client is off, so that the history must show the violation.
     setting: [
       shortLeases,
+      // Several clients wait in line, so that a lease can end during the wait.
+      {
+        file: 'sim/plan.js',
+        find: 'hasLocks ? { storeClients: 1, lockClients: 2 }',
+        replace: 'true ? { storeClients: 1, lockClients: 6 }',
+      },
       { file: 'sim/lock-client.js', find: 'if (lock.lost.aborted)', replace: 'if (false)' },
     ],
     edits: [
