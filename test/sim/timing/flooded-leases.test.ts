@@ -65,7 +65,11 @@ describe('Leases of 5 s with links of 8 MB/s', () => {
       for (const id of cluster.ids) expect(cluster.hasLease(id, renewed), `replica ${id}`).to.equal(true);
       expect(responses).to.have.length.at.least(2);
       const commitMs = Math.max(putMs, ...responses.map(({ waitMs }) => waitMs));
-      expect(commitMs, 'a renewal, or the put of another client').to.be.below(competes ? ttlMs : ttlMs / 2);
+      // Renewals then queue behind each other. A client gives its lease up only after a TTL without any response.
+      const arrivalsMs = responses.map(({ waitMs }, count) => (count * ttlMs) / 3 + waitMs);
+      const silencesMs = arrivalsMs.map((atMs, count) => atMs - (arrivalsMs[count - 1] ?? 0));
+      if (competes) expect(Math.max(putMs, ...silencesMs), 'the time without a response').to.be.below(ttlMs);
+      else expect(commitMs, 'a renewal, or the put of another client').to.be.below(ttlMs / 2);
       // A probe, the query for renewals and the expiry each wait for the writes in transit.
       expect(lifeMs, 'the lease without renewals').to.be.within(
         ttlMs - 100,
