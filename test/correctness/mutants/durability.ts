@@ -34,6 +34,8 @@ export const durabilityMutants: readonly Mutant[] = [
     name: 'snapshot-removed-twice',
     rule: 'a replica that writes one snapshot and installs another removes each older one once',
     engine: 'omnipaxos',
+    // The removals overlap in fewer than one of a hundred simulations.
+    detectedBy: 'storage/snapshots/files',
     edits: [
       {
         file: 'storage/snapshots/files.js',

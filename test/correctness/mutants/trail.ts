@@ -23,13 +23,17 @@ export const trailMutants: readonly Mutant[] = [
     'else if (after.slot >= nextSlot)',
     'else if (after.slot >= nextSlot && this.#file === undefined)',
   ),
-  simulated(
-    'torn-slot-counts-as-complete',
-    'the replay completes a slot of which a crash has left a part',
-    'trail/writer',
-    'lines.slice(writtenLines)',
-    '(writtenLines > 0 ? [] : lines)',
-  ),
+  {
+    ...simulated(
+      'torn-slot-counts-as-complete',
+      'the replay completes a slot of which a crash has left a part',
+      'trail/writer',
+      'lines.slice(writtenLines)',
+      '(writtenLines > 0 ? [] : lines)',
+    ),
+    // Few simulated crashes cut a file between two records of one slot.
+    detectedBy: 'trail/files',
+  },
   simulated(
     'replay-repeats-records',
     'the replay skips the records that are written',
