@@ -94,7 +94,7 @@ export const reportedVoteMutants: readonly Mutant[] = [
     name: 'read-waits-for-dropped-report',
     rule: 'R15: a dropped report releases the reads that already wait for it',
     engine,
-    detectedBy: 'sim/follower-decisions',
+    detectedBy: 'engines/omnipaxos/read-barrier',
     edits: [
       { file: 'engines/omnipaxos/read-barrier.js', find: 'this.#lowerDropped(round.reports);', replace: ';' },
     ],

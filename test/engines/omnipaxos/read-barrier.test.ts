@@ -3,6 +3,7 @@ import { emptyLog } from '../../../src/engines/omnipaxos/accepted-log.js';
 import { ReadBarrier } from '../../../src/engines/omnipaxos/read-barrier.js';
 import type { Ballot } from '../../../src/replicated-log/ballot.js';
 import { LogError } from '../../../src/replicated-log/errors.js';
+import { replicaId } from '../../../src/replicated-log/ids.js';
 import { ballotOf, valueOf } from '../../support/paxos-values.js';
 import { registryOf } from '../../support/registries.js';
 import { electionTimeoutMs, OmnipaxosPeerFixture } from './fixtures.js';
@@ -89,6 +90,26 @@ describe('the OmniPaxos read barrier', () => {
       .slice(appends)
       .flatMap(({ records }) => records.map(({ kind }) => kind));
     expect(kinds).to.deep.equal(['entry', 'decided']);
+  });
+
+  it('stops waiting for a reported vote that the follower has dropped', async () => {
+    const { peer, two } = fixture;
+    await fixture.lead();
+    for (const { answers } of fixture.remotes) answers.values = answers.prepares = false;
+    peer.proposal(valueOf('a'));
+    await fixture.settle();
+    holdConfirms();
+    expect(peer.core.reportVote(replicaId(2), 1)).to.equal(true);
+    outcome(barrier.wait(never()));
+    await fixture.settle();
+    two.send({ kind: 'prepare-request', promised: peer.core.log.promised });
+    await fixture.settle();
+    await confirm(fixture.remotes[1]);
+    expect(slots(), 'while the follower can still decide the entry').to.deep.equal([]);
+    two.send(promiseTo(two.of('prepare').at(-1)!, { acceptedEnd: 0, hasDroppedReports: true }));
+    await fixture.settle();
+    await confirm(fixture.remotes[1]);
+    expect(slots()).to.deep.equal([-1]);
   });
 
   it('waits for the end of the adopted log, even if it is undecided', async () => {
