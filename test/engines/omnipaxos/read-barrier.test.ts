@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import { emptyLog } from '../../../src/engines/omnipaxos/accepted-log.js';
+import type { OmnipaxosCore } from '../../../src/engines/omnipaxos/core.js';
 import { ReadBarrier } from '../../../src/engines/omnipaxos/read-barrier.js';
 import type { Ballot } from '../../../src/replicated-log/ballot.js';
 import { LogError } from '../../../src/replicated-log/errors.js';
@@ -99,7 +100,7 @@ describe('the OmniPaxos read barrier', () => {
     peer.proposal(valueOf('a'));
     await fixture.settle();
     holdConfirms();
-    expect(peer.core.reportVote(replicaId(2), 1)).to.equal(true);
+    expect((peer.core as OmnipaxosCore).reportVote(replicaId(2), 1)).to.equal(true);
     outcome(barrier.wait(never()));
     await fixture.settle();
     two.send({ kind: 'prepare-request', promised: peer.core.log.promised });
