@@ -93,9 +93,10 @@ export class Probes {
     return core.isConnected(id) && this.#peers.get(id)?.link.isSteady(clock.now()) !== false;
   }
 
-  /** Whether no other voter responds more promptly than one of these. A busy replica finds all its peers equally late. */
+  /** Whether these peers are connected, and no other voter responds more promptly than one of them. A busy replica finds all its peers equally late. */
   areMostPrompt(ids: readonly ReplicaId[]): boolean {
     const { me, core } = this.#options;
+    if (!ids.every((id) => core.isConnected(id))) return false;
     const worst = Math.min(...ids.map((id) => this.#promptnessOf(id)));
     return core.epoch.voters.every((id) => id === me || ids.includes(id) || this.#promptnessOf(id) <= worst);
   }

@@ -73,6 +73,15 @@ describe(`Probes between voters (seed ${seed})`, () => {
     expect(asked.length / new Set(asked).size).to.be.within(1, 1.5);
   });
 
+  it('do not make a disconnected peer prompt, even if no other is better', async () => {
+    const cluster = await healthyCluster(3, seed);
+    const { peer } = cluster.replica(1).engine as OmnipaxosEngine;
+    cluster.crash(2);
+    cluster.crash(3);
+    await cluster.pass(1000);
+    expect(peer.areMostPrompt([replicaId(2)])).to.equal(false);
+  });
+
   it('say nothing about a member that has returned as 0.6.0', async () => {
     const cluster = await healthyCluster(3, seed);
     const { peer } = cluster.replica(1).engine as OmnipaxosEngine;
