@@ -44,6 +44,11 @@ export class LogSyncs {
     this.#beganMs = this.clock.now();
   }
 
+  /** A refused write says nothing about the speed of the disk. */
+  cancel(): void {
+    this.#beganMs = undefined;
+  }
+
   end(): void {
     const tookMs = this.#runningMs();
     this.#beganMs = undefined;
