@@ -147,6 +147,9 @@ export class Machine {
     const isSlowedDown = this.#slowdowns.length > 0;
     const isSlow = this.#random.between(0, 1) < (isSlowedDown ? slowDiskFraction : slowFraction);
     const slowLimitMs = Math.max(slowSyncLimitMs, ...this.#slowdowns);
-    return this.#random.between(this.#latency.leastSyncMs ?? shortestSyncMs, isSlow ? slowLimitMs : syncLimitMs);
+    return this.#random.between(
+      this.#latency.leastSyncMs ?? shortestSyncMs,
+      isSlow ? slowLimitMs : syncLimitMs,
+    );
   }
 }
