@@ -148,6 +148,26 @@ for (const seed of seedsOfRun(1, 10))
         expect(elections()).to.equal(0);
       });
 
+      for (const role of ['leader pauses', 'others pause'])
+        it(`does not depose the leader while the ${role} now and then: a follower that loses packets`, async () => {
+          const cluster = await healthyCluster(voters, seed);
+          const leader = cluster.proposer;
+          const [sick = 0, ...others] = othersThan(cluster, leader);
+          for (const id of role === 'leader pauses' ? [leader] : others) {
+            const process = cluster.machine(id).process!;
+            repeat(cluster, 1013, () => {
+              process.pause();
+              cluster.clock.timer(40, () => process.resume());
+            });
+          }
+          packetLoss.begin(cluster, sick);
+          const elections = countElections(cluster);
+          const stop = putEvery(cluster, leader, 100, 10);
+          await cluster.pass(40_000);
+          stop();
+          expect(elections()).to.equal(0);
+        });
+
       it('does not depose the leader after a restart: a follower with unsteady links that reaches it last', async () => {
         const cluster = await healthyCluster(voters, seed);
         const leader = cluster.proposer;
