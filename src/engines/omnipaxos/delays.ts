@@ -128,6 +128,12 @@ export class ProbedLink {
     this.#open = [];
   }
 
+  /** Whether a probe has waited for `limitMs` longer than is usual. */
+  isSilent(nowMs: number, limitMs: number): boolean {
+    const [oldest] = this.#open;
+    return oldest !== undefined && nowMs - oldest.sentMs > usualFactor * this.#usualMs + limitMs;
+  }
+
   get hasOpenProbes(): boolean {
     return this.#open.length > 0;
   }

@@ -249,14 +249,18 @@ export class Probes {
     this.#probe(from);
   }
 
+  /** A few short delays do not count, or each pause of a healthy leader would let a follower that loses packets depose it. */
+  #isHeard(id: ReplicaId): boolean {
+    const { clock, electionTimeoutMs } = this.#options;
+    return this.#promptnessOf(id) > 0 && !this.#peerOf(id).link.isSilent(clock.now(), electionTimeoutMs);
+  }
+
   #respond(to: ReplicaId, { number }: Probe): void {
     const { me, core, send } = this.#options;
     const leader = core.latestLeader;
     // A deposed leader still shows its ballot. If its successor is gone, it must not defer to a follower that hears only itself.
-    const isLeading = (id: ReplicaId): boolean => this.#peerOf(id).hearsLeader;
-    // A few delays do not count, or each pause of a healthy leader would let a follower that loses packets depose it.
-    const isReached =
-      leader !== undefined && (leader === me || (this.#promptnessOf(leader) > 0 && isLeading(leader)));
+    const isLeading = (id: ReplicaId): boolean => this.#isHeard(id) && this.#peerOf(id).hearsLeader;
+    const isReached = leader !== undefined && (leader === me || isLeading(leader));
     const hearsLeader = isReached && core.election.hasLiveLeader;
     send(to, { kind: 'probe-reply', number, hearsLeader, report: this.#ownReport });
   }

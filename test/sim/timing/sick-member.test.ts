@@ -94,6 +94,23 @@ for (const seed of seedsOfRun(1, 10))
       });
   });
 
+for (const seed of seedsOfRun(3, 20))
+  describe(`Five voters of which three have unsteady links (seed ${seed})`, () => {
+    it('replace a frozen leader without waiting for peers that have stopped hearing it', async () => {
+      const cluster = await healthyCluster(5, seed);
+      const leader = cluster.proposer;
+      const followers = othersThan(cluster, leader);
+      const stop = putEvery(cluster, leader, 100, 10);
+      for (const id of followers.slice(1)) varyDelay(cluster, id);
+      await cluster.pass(2000);
+      stop();
+      cluster.machine(leader).process!.pause();
+      await cluster.pass(650);
+      const leaders = followers.map((id) => cluster.replica(id).engine.leader?.replica ?? leader);
+      expect(leaders.filter((id) => id !== leader)).to.have.length.above(2);
+    });
+  });
+
 for (const seed of seedsOfRun(1, 10))
   for (const voters of [3, 5]) {
     describe(`One sick member of ${voters} (seed ${seed})`, () => {
