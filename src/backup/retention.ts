@@ -5,6 +5,7 @@
  */
 
 import { join } from 'node:path';
+import type { Opening } from '../../gen/synod/archive/v1/archive.js';
 import { EtcdDatabase } from '../etcd-data/database.js';
 import { partialSuffix, withFile } from '../etcd-data/file.js';
 import { readBack } from '../etcd-data/save.js';
@@ -21,12 +22,17 @@ import { savedOpening } from './restore/saved-file.js';
 export interface OwnBackup extends NamedFile {
   /** Whether its header can be read. Only such a backup counts towards the retention. */
   readonly isReadable: boolean;
+  /**
+   * The first file of its chain, if this is the first backup. No restore needs that file, but it is kept as long as the backup: a copy
+   * of the directory that had only a part of it would have a gap.
+   */
+  readonly preceding: NamedFile[];
   /** The files that continue it, up to the next backup of their chain. */
   readonly revisions: NamedFile[];
 }
 
-/** In the order in which the files were begun. */
 export interface OwnFiles {
+  /** In the order in which they were begun. */
   readonly backups: readonly OwnBackup[];
   /** Files of revisions that continue no backup. */
   readonly baseless: readonly NamedFile[];
@@ -66,19 +72,23 @@ export class BackupDirectory {
       for (const file of await this.names.list(suffixes.backup)) {
         const saver = await this.#saverOf(file).finally(onProgress);
         if ((saver ?? incarnation) === incarnation)
-          backups.set(file.path, { ...file, isReadable: saver !== undefined, revisions: [] });
+          backups.set(file.path, { ...file, isReadable: saver !== undefined, preceding: [], revisions: [] });
       }
       const baseless: NamedFile[] = [];
       const lastOfChain = new Map<string, OwnBackup>();
+      let lastBaseless: Opening | undefined;
       for (const file of await this.names.list(suffixes.revisions)) {
         const { opening, problem } = await readSegment(file, 0).finally(onProgress);
         const backup = backups.get(backupPathOf(file));
         if (opening === undefined) {
           // A file that a crash has left empty is of no use. An unreadable one can be of an earlier history.
           if (backup !== undefined) backup.revisions.push(file);
-          else if (problem === undefined) baseless.push(file);
+          else if (problem === undefined) baseless.unshift(file);
         } else if (opening.incarnation === incarnation) {
           if (backup !== undefined) lastOfChain.set(opening.chain, backup);
+          if (lastBaseless?.chain === opening.chain && lastBaseless.afterBytes === 0)
+            backup?.preceding.push(...baseless.splice(-1));
+          lastBaseless = lastOfChain.has(opening.chain) ? undefined : opening;
           (lastOfChain.get(opening.chain)?.revisions ?? baseless).push(file);
         } else backups.delete(backupPathOf(file));
       }
@@ -122,7 +132,10 @@ export class BackupDirectory {
     const oldestKept = readable.at(-keep);
     const excess = oldestKept ? backups.slice(0, backups.indexOf(oldestKept)) : [];
     // A reader would report revisions whose backup went first.
-    const unneeded = [...baseless, ...excess.flatMap((backup) => [...backup.revisions, backup])];
+    const unneeded = [
+      ...baseless,
+      ...excess.flatMap((backup) => [...backup.preceding, ...backup.revisions, backup]),
+    ];
     for (const retained of readable.toReversed()) {
       const earlier = unneeded.filter((file) => compareStamps(file, retained) < 0);
       if (earlier.length === 0) return;

@@ -80,7 +80,9 @@ export class Backups {
   /** For the status; empty if all is well. */
   get trouble(): string {
     if (this.watch.isHanging) return 'the backup directory hangs, so nothing is saved there';
-    return this.isResponsible ? this.#problem : '';
+    if (!this.isResponsible) return '';
+    if (this.#problem !== '' || this.#archiver?.isFailing !== true) return this.#problem;
+    return 'the backup directory lacks the latest revisions; see archive-failed in the log';
   }
 
   /** Undefined while no backup is known to be intact. */

@@ -137,7 +137,10 @@ export async function runReplica(config: ReplicaConfig): Promise<VotingReplica> 
     if (cluster.kind === 'founder') void warnOfMissingFounders(replica, logger, closing.signal);
     moving = storage.files && moveWhenRaised(storage.files, replica, logger, closing.signal);
     node.monitoring.backups = config.backups && new Backups(config.backups, replica, logger);
-    replica.warning = () => node.monitoring.backups?.trouble ?? '';
+    const trailWriter = replica.trail?.writer;
+    const trailTrouble = (): string =>
+      trailWriter?.isFailing === true ? 'the audit trail cannot be written; check its directory' : '';
+    replica.warning = () => (node.monitoring.backups?.trouble ?? '') || trailTrouble();
     backingUp = node.monitoring.backups?.run(closing.signal);
     if (config.compaction !== undefined)
       void compactByPolicy(replica, config.compaction, realClock, closing.signal);

@@ -174,6 +174,28 @@ describe('the backups of a replica', function () {
     expect(backups().trouble).to.equal('');
   });
 
+  it('keep the file before the first backup as long as that backup, so that a copy can complete it', async () => {
+    const { paths, pass } = await started({ intervalMs: 5000, keep: 2 });
+    const [first] = paths('.revisions');
+    expect(first! < paths()[0]!, 'the first file precedes the first backup').to.equal(true);
+    await pass(5000);
+    expect(paths('.revisions')).to.include(first);
+    await pass(5000);
+    expect(paths('.revisions')).to.have.length(2).and.not.include(first);
+  });
+
+  it('report an archive that cannot be written', async () => {
+    const { files, pass, backups } = await started();
+    files.capacityBytes = 0;
+    await pass(3000);
+    expect(backups().trouble).to.equal(
+      'the backup directory lacks the latest revisions; see archive-failed in the log',
+    );
+    files.capacityBytes = Infinity;
+    await pass(3000);
+    expect(backups().trouble).to.equal('');
+  });
+
   it('report revisions without a backup as a problem', async () => {
     const { files, paths, archive, pass } = await started({ intervalMs: 5000 });
     await pass(5000);

@@ -119,6 +119,8 @@ class Run {
 export class Archiver {
   /** Whether the first attempt to continue a chain is running. A backup that did not wait for it would have to be saved again. */
   isComparing = false;
+  /** Whether the last attempt to append revisions has failed. */
+  isFailing = false;
   #writing: { readonly appender: Appender; readonly run: Run } | undefined;
   #queue: Promise<unknown> = Promise.resolve();
   /** The next chain must record that the cluster lacks revisions of the last one. */
@@ -358,10 +360,12 @@ export class Archiver {
             appender.append(Buffer.concat(frames.map(({ record }) => record)), through),
           );
       } catch (error) {
+        this.isFailing = true;
         this.#warn(error, signal);
         await this.options.host.clock.sleep(retryMs, signal);
         continue;
       }
+      if (frames.length > 0) this.isFailing = false;
       run.waiting.splice(0, frames.length);
       const current = frames.findLast(({ currentMs }) => currentMs > 0);
       if (current)

@@ -28,31 +28,17 @@ function withoutBase(stretch: Stretch, backups: ReadonlySet<string>): string[] {
   ];
 }
 
-/**
- * The first file of a chain is deleted after the first backup, so a copy of the directory can keep a part of it. Nothing could be
- * restored from that file.
- */
-function isLeftOver(
-  [only, ...rest]: Stretch,
-  next: Segment | undefined,
-  backups: ReadonlySet<string>,
-): boolean {
-  if (only?.opening?.afterBytes !== 0 || rest.length > 0 || backups.has(backupPathOf(only))) return false;
-  return next?.opening?.chain === only.opening.chain && backups.has(backupPathOf(next));
-}
-
 /** Describes the files of revisions that are damaged, and all files that are missing. */
 export function problemsOf(
   segments: readonly Segment[],
   stretches: readonly Stretch[],
   backups: readonly NamedFile[],
-): string[] {
+): { readonly damaged: string[]; readonly missing: string[] } {
   const paths = new Set(backups.map(({ path }) => path));
   const damaged = segments.flatMap(({ path, problem }) => (problem ? `${basename(path)}: ${problem}` : []));
-  const needed = stretches.filter((stretch, index) => !isLeftOver(stretch, stretches[index + 1]?.[0], paths));
-  const missing = needed.flatMap((stretch, index) => [
-    ...missingBetween(needed[index - 1]?.at(-1), stretch[0]),
+  const missing = stretches.flatMap((stretch, index) => [
+    ...missingBetween(stretches[index - 1]?.at(-1), stretch[0]),
     ...withoutBase(stretch, paths),
   ]);
-  return [...damaged, ...missing];
+  return { damaged, missing };
 }

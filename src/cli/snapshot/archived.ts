@@ -145,9 +145,13 @@ export async function archivedRestore(
         ),
       );
   const warnings = [...uncertaintyWarnings(moment), ...planWarnings(planned)];
-  if (requested === 'latest')
-    for (const problem of archive.problems.slice(0, 3))
-      warnings.push(`later moments may be lost: ${problem}`);
+  if (requested === 'latest') {
+    const hasLaterRevisions = archive.highestRevision > moment.revision;
+    const problems = archive.problems.filter(
+      (problem) => hasLaterRevisions || !archive.missing.includes(problem),
+    );
+    for (const problem of problems.slice(-3)) warnings.push(`later moments may be lost: ${problem}`);
+  }
   if (!flags.json) {
     terminal.note(`restoring ${momentText(moment)}`);
     terminal.note(planText(planned));

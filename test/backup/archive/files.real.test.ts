@@ -120,18 +120,6 @@ describe('the files of an archive', () => {
     expect(archive.problems.join()).to.include('records at revision 4 are missing');
   });
 
-  it('are not damaged in a copy that has only a part of the file before the first backup', async () => {
-    const { path } = (await listFiles(directory.path, suffixes.revisions))[0]!;
-    const [backup] = await listFiles(directory.path, suffixes.backup);
-    const copied = readFileSync(path);
-    await appender.append(...frame(2000, [5]));
-    copyFileSync(backup!.path, pathOf(directory.path, owner, await appender.beginFile(), suffixes.backup));
-    writeFileSync(path, copied);
-    expect((await Archive.open(directory.path)).problems.join()).to.include('revisions 5 to 5 are missing');
-    rmSync(backup!.path);
-    expect((await Archive.open(directory.path)).problems).to.deep.equal([]);
-  });
-
   for (const [moment, opensBefore] of Object.entries({
     'at once': 0,
     'before the last file': 2,

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Clerk } from '../../../src/index.js';
 import { put, range } from '../../api/etcd/etcd-client.js';
+import { runCommandLine } from '../../cli/fake-terminal.js';
 import { runClient } from '../../support/run-client.js';
 import { hangLimitMs } from '../../support/run-settings.js';
 import { until } from '../../support/until.js';
@@ -134,6 +135,8 @@ describe('the trails of three processes', () => {
     expect(await (await fetch(`http://${cluster.addresses[0]}/metrics`)).text()).to.include(
       'synod_trail_failing 1',
     );
+    const { stdout } = await runCommandLine(['status', '--endpoints', cluster.addresses.join()]);
+    expect(stdout).to.include('the audit trail cannot be written').and.include('can tolerate one failure');
     await rm(trailOf(1));
     await until(
       'the trail is written',
