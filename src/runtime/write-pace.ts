@@ -2,8 +2,8 @@
  * A sync of the log waits for all that the disk has accepted before it. On a cloud volume, a few megabytes from a background task take
  * hundreds of milliseconds. Such a task therefore writes and syncs in steps, and pauses between them.
  *
- * The size of a step follows from what the last one has cost the log. So steps soon become large if the log is idle, and if the task
- * writes to another disk. A local disk gets no steps. No guarantee depends on the steps: they only add syncs and pauses.
+ * The size of a step follows from what the last one has cost the log. So steps soon become large if the disk is fast, if the log is idle,
+ * and if the task writes to another disk. No guarantee depends on the steps: they only add syncs and pauses.
  */
 
 import type { Clock } from './clock.js';
@@ -17,24 +17,15 @@ const leastToleratedMs = 8;
 /** Of the longest sync during a step. The requests that have queued up behind it finish in the pause. */
 const pauseFactor = 2;
 const pauseLimitMs = 250;
-/** Only a local disk syncs so fast. It absorbs a burst, so steps would only cost CPU time. */
-const localSyncMs = 0.5;
-/** A busy event loop makes most syncs look slow, so a fast one counts for this long. */
-const localForMs = 10 * 60_000;
 
 /** Measures the syncs of the log, of which one runs at a time. */
 export class LogSyncs {
   /** Approaches the median of the syncs beside which no step ran. */
   #usualMs: number | undefined;
   #beganMs: number | undefined;
-  #localUntilMs = -Infinity;
   readonly #steps = new Set<{ longestMs: number }>();
 
   constructor(readonly clock: Clock) {}
-
-  get isDiskLocal(): boolean {
-    return this.clock.now() < this.#localUntilMs;
-  }
 
   get toleratedMs(): number {
     return Math.max(leastToleratedMs, toleratedFactor * (this.#usualMs ?? 0));
@@ -44,16 +35,10 @@ export class LogSyncs {
     this.#beganMs = this.clock.now();
   }
 
-  /** A refused write says nothing about the speed of the disk. */
-  cancel(): void {
-    this.#beganMs = undefined;
-  }
-
   end(): void {
     const tookMs = this.#runningMs();
     this.#beganMs = undefined;
     for (const step of this.#steps) step.longestMs = Math.max(step.longestMs, tookMs);
-    if (tookMs > 0 && tookMs < localSyncMs) this.#localUntilMs = this.clock.now() + localForMs;
     if (this.#steps.size > 0 || tookMs === 0) return;
     const usualMs = this.#usualMs ?? tookMs;
     this.#usualMs = tookMs > usualMs ? usualMs * 1.05 : usualMs / 1.05;
@@ -92,13 +77,13 @@ export class WritePace {
 
   /** What the next step should write; infinite if the task must not take steps now. */
   get stepBytes(): number {
-    return this.syncs?.isDiskLocal === false && this.hasTime() ? this.#stepBytes : Infinity;
+    return this.syncs !== undefined && this.hasTime() ? this.#stepBytes : Infinity;
   }
 
   /** @param write writes and syncs about `stepBytes` */
   async step(write: () => Promise<void>): Promise<void> {
     const { syncs } = this;
-    if (syncs === undefined || syncs.isDiskLocal) return write();
+    if (syncs === undefined) return write();
     const longestMs = await syncs.longestMsDuring(write);
     const fittingBytes = this.#stepBytes * Math.min(2, syncs.toleratedMs / longestMs);
     this.#stepBytes = Math.min(Math.max(leastStepBytes, fittingBytes), stepLimitBytes);

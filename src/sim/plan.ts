@@ -103,14 +103,6 @@ const maxClients = 16;
 /** Small segments are deleted sooner. */
 const segmentBytes = { ofShortKeys: [8 * 1024, 16 * 1024], ofLongKeys: [8 * 1024, 64 * 1024] } as const;
 
-/** The shortest sync varies too, because only slow disks get background writes in steps. */
-const diskLatencyUpTo = (syncLimitMs: number): DiskLatency => ({
-  leastSyncMs: syncLimitMs / 6,
-  syncLimitMs,
-  slowFraction: 0.02,
-  slowSyncLimitMs: 60,
-});
-
 export function drawPlan(options: SimulationOptions): Plan {
   const { engine, seed, groups = 1, archive = false, operations = defaultOperations } = options;
   const {
@@ -139,7 +131,7 @@ export function drawPlan(options: SimulationOptions): Plan {
     faultPolicy,
     networkConditions: normalConditions(random),
     clockDrift: random.below(2) === 0 ? 0 : 0.1,
-    diskLatency: diskLatencyUpTo(random.between(0.5, 8)),
+    diskLatency: { syncLimitMs: random.between(0.5, 8), slowFraction: 0.02, slowSyncLimitMs: 60 },
     sessionParameters: {
       // Few enough for sessions to expire when others are opened.
       sessionLimit: clients.length + random.below(4),

@@ -73,10 +73,7 @@ describe('the backups of a replica', function () {
     };
     const proposal = { kind: 'write', write, session: undefined, requestId: undefined } as const;
     const written = replica.frontend.propose(proposal, { signal: new Cancellation() });
-    const outcome = { isSettled: false };
-    written.finally(() => (outcome.isSettled = true)).catch(() => undefined);
-    for (let seconds = 0; seconds < 20 && !outcome.isSettled; seconds += 1) await run.pass(1000);
-    expect(outcome.isSettled, 'the write has ended').to.equal(true);
+    await run.pass(1000);
     await written;
     const syncs = run.syncs('.db.part').length;
     const backups = run.logged('backup-saved').length;

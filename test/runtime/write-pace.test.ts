@@ -43,7 +43,7 @@ describe('the steps of a background write', () => {
   it('grow beside a slow log that they do not delay, and beside short delays of a fast one', async () => {
     for (const [usualMs, besideMs] of [
       [50, 50],
-      [0.6, 4],
+      [0.1, 4],
     ] as const) {
       const { steps, sync } = task(usualMs);
       expect(await steps(8, () => sync(besideMs))).to.deep.equal(doubling);
@@ -68,15 +68,6 @@ describe('the steps of a background write', () => {
     const { syncs, sync } = task(1000);
     for (let count = 1; count <= 300; count += 1) sync(count % 10 === 0 ? 500 : 10);
     expect(syncs.toleratedMs).to.be.within(36, 46);
-  });
-
-  it('end, as do the pauses, for ten minutes after a sync that only a local disk achieves', async () => {
-    const { steps, sync, pausesMs } = task(0.2);
-    expect(await steps(2, () => sync(299_000))).to.deep.equal([Infinity, Infinity]);
-    expect(pausesMs).to.deep.equal([]);
-    sync(2000);
-    expect(await steps(1, () => sync(10))).to.deep.equal([128]);
-    expect(pausesMs).to.deep.equal([20]);
   });
 
   it('end, as do the pauses, when the task has no time', async () => {

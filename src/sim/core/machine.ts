@@ -10,8 +10,6 @@ export type CrashKind = 'kill' | 'power';
 
 /** Latency of fsync, for files and directories. */
 export interface DiskLatency {
-  /** Default: that of a local disk. */
-  readonly leastSyncMs?: number;
   readonly syncLimitMs: number;
   /** Share of syncs that take up to `slowSyncLimitMs`. */
   readonly slowFraction: number;
@@ -147,9 +145,6 @@ export class Machine {
     const isSlowedDown = this.#slowdowns.length > 0;
     const isSlow = this.#random.between(0, 1) < (isSlowedDown ? slowDiskFraction : slowFraction);
     const slowLimitMs = Math.max(slowSyncLimitMs, ...this.#slowdowns);
-    return this.#random.between(
-      this.#latency.leastSyncMs ?? shortestSyncMs,
-      isSlow ? slowLimitMs : syncLimitMs,
-    );
+    return this.#random.between(shortestSyncMs, isSlow ? slowLimitMs : syncLimitMs);
   }
 }

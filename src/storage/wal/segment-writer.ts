@@ -225,7 +225,7 @@ export class SegmentWriter {
     try {
       await this.#file.write(offset, bytes);
     } catch (error) {
-      this.syncs.cancel();
+      this.syncs.end();
       if (!(error instanceof NoSpaceError))
         throw new StorageFailure(`writing ${nameOf(frame)} to ${segmentName(this.#active.number)}`, error);
       this.#unwrittenHeader = frame === undefined ? bytes : this.#seal(this.#active.number + 1);

@@ -66,25 +66,11 @@ async function onVolume(segmentBytes: number) {
     return longestMs;
   }
   await append();
-  return { clock, log, logDisk, pair, append, finish, longestAppendMs };
+  return { clock, log, pair, append, finish, longestAppendMs };
 }
 
 describe('a sync of the log on a slow volume', () => {
   const limitMs = 6 * latencyMs;
-
-  it('does not count as fast if the disk refuses its write at once', async () => {
-    const { clock, log, logDisk, append } = await onVolume(mib);
-    const usual = logDisk.beforeOperation!;
-    logDisk.beforeOperation = async (operation) => {
-      if (operation.kind !== 'write') return usual(operation);
-      logDisk.beforeOperation = usual;
-      await clock.sleep(0.1);
-      throw new NoSpaceError(operation.file);
-    };
-    await append().catch(() => undefined);
-    expect(logDisk.beforeOperation).to.equal(usual);
-    expect(log.syncs.isDiskLocal).to.equal(false);
-  });
 
   it('waits only for a step of a commit', async () => {
     const { pair, longestAppendMs } = await onVolume(mib);
