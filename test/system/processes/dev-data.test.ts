@@ -63,7 +63,9 @@ describe('synod dev with a data directory', () => {
   itWhenExhaustive('restarts a killed replica, which catches up', async () => {
     const { dev, addresses, replicas } = await devCluster(await freePorts(3), data, ['--rebuild', '2']);
     const victim = replicas[1]!;
-    expect(await commandLineOf(victim.pid)).to.match(/ --data-dir \S+\/data\/replica-2 --rebuild$/);
+    expect(await commandLineOf(victim.pid)).to.match(
+      / --data-dir (\S+\/data\/replica-2) --trail-dir \1\/trail .* --rebuild$/,
+    );
     process.kill(victim.pid, 'SIGKILL');
     await put(addresses, 'key', 'while it was away');
     const line = new RegExp(
