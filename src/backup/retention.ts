@@ -5,7 +5,6 @@
  */
 
 import { join } from 'node:path';
-import type { Opening } from '../../gen/synod/archive/v1/archive.js';
 import { EtcdDatabase } from '../etcd-data/database.js';
 import { partialSuffix, withFile } from '../etcd-data/file.js';
 import { readBack } from '../etcd-data/save.js';
@@ -76,9 +75,10 @@ export class BackupDirectory {
       }
       const baseless: NamedFile[] = [];
       const lastOfChain = new Map<string, OwnBackup>();
-      let lastBaseless: Opening | undefined;
+      let firstOfChain: NamedFile | undefined;
       for (const file of await this.names.list(suffixes.revisions)) {
-        const { opening, problem } = await readSegment(file, 0).finally(onProgress);
+        const segment = await readSegment(file, 0).finally(onProgress);
+        const { opening, problem } = segment;
         const backup = backups.get(backupPathOf(file));
         if (opening === undefined) {
           // A file that a crash has left empty is of no use. An unreadable one can be of an earlier history.
@@ -86,9 +86,9 @@ export class BackupDirectory {
           else if (problem === undefined) baseless.unshift(file);
         } else if (opening.incarnation === incarnation) {
           if (backup !== undefined) lastOfChain.set(opening.chain, backup);
-          if (lastBaseless?.chain === opening.chain && lastBaseless.afterBytes === 0)
-            backup?.preceding.push(...baseless.splice(-1));
-          lastBaseless = lastOfChain.has(opening.chain) ? undefined : opening;
+          if (backup && firstOfChain && continues(segment, await readSegment(firstOfChain)))
+            backup.preceding.push(...baseless.splice(-1));
+          firstOfChain = opening.afterBytes === 0 && !lastOfChain.has(opening.chain) ? file : undefined;
           (lastOfChain.get(opening.chain)?.revisions ?? baseless).push(file);
         } else backups.delete(backupPathOf(file));
       }

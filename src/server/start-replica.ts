@@ -140,7 +140,7 @@ export async function runReplica(config: ReplicaConfig): Promise<VotingReplica> 
     const trailWriter = replica.trail?.writer;
     const trailTrouble = (): string =>
       trailWriter?.isFailing === true ? 'the audit trail cannot be written; check its directory' : '';
-    replica.warning = () => (node.monitoring.backups?.trouble ?? '') || trailTrouble();
+    replica.warning = () => [node.monitoring.backups?.trouble, trailTrouble()].filter(Boolean).join(', and ');
     backingUp = node.monitoring.backups?.run(closing.signal);
     if (config.compaction !== undefined)
       void compactByPolicy(replica, config.compaction, realClock, closing.signal);

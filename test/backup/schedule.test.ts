@@ -181,6 +181,13 @@ describe('the backups of a replica', function () {
     expect(paths('.revisions')).to.have.length(2).and.not.include(first);
   });
 
+  it('delete that file if its backup and the revisions after it are lost', async () => {
+    const { files, paths, archive, pass } = await started();
+    for (const path of [paths()[0]!, paths('.revisions')[1]!]) files.lose(path);
+    await pass(10_000);
+    expect([paths().length, (await archive()).problems]).to.deep.equal([1, []]);
+  });
+
   it('report an archive that cannot be written', async () => {
     const { files, pass, backups } = await started();
     files.capacityBytes = 0;

@@ -122,17 +122,13 @@ async function readDirectory(
 
 /** The backups and the files of revisions in a directory, of any replicas and clusters. */
 export class Archive {
-  /**
-   * @param problems of the files that have been read so far
-   * @param missing those problems that are gaps before a file, and so hide nothing after `highestRevision`
-   */
+  /** @param problems of the files that have been read so far */
   private constructor(
     readonly directory: string,
     readonly files: Files,
     readonly backups: readonly NamedFile[],
     readonly histories: readonly ArchivedHistory[],
     readonly problems: string[],
-    readonly missing: readonly string[],
     private readonly opened = new Map<string, Promise<SavedFile | undefined>>(),
   ) {}
 
@@ -141,21 +137,12 @@ export class Archive {
     const { segments, backups } = await readDirectory(directory, files);
     const stretches = stretchesOf(segments);
     const histories = await historiesOf(stretches, savedMembers);
-    const { damaged, missing } = problemsOf(segments, stretches, backups);
-    return new Archive(directory, files, backups, histories, [...damaged, ...missing], missing);
+    return new Archive(directory, files, backups, histories, problemsOf(segments, stretches, backups));
   }
 
   /** Has only the revisions of one history, but the backups and the problems of the whole directory. */
   of(history: ArchivedHistory): Archive {
-    return new Archive(
-      this.directory,
-      this.files,
-      this.backups,
-      [history],
-      this.problems,
-      this.missing,
-      this.opened,
-    );
+    return new Archive(this.directory, this.files, this.backups, [history], this.problems, this.opened);
   }
 
   get stretches(): Stretch[] {

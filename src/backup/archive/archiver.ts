@@ -6,6 +6,7 @@
 import { ExternalSort } from '../../nodejs/external-sort.js';
 import type { ChangeFollower } from '../../replica/change-follower.js';
 import type { Replica } from '../../replica/replica.js';
+import { isDiskFull } from '../../runtime/errors.js';
 import type { Logger } from '../../runtime/logger.js';
 import { ampleMemory } from '../../runtime/memory-plan.js';
 import { TimeSlices } from '../../runtime/time-slices.js';
@@ -119,7 +120,7 @@ class Run {
 export class Archiver {
   /** Whether the first attempt to continue a chain is running. A backup that did not wait for it would have to be saved again. */
   isComparing = false;
-  /** Whether the last attempt to append revisions has failed. */
+  /** Whether the last attempt to append revisions has failed, or a full disk keeps a chain from continuing. */
   isFailing = false;
   #writing: { readonly appender: Appender; readonly run: Run } | undefined;
   #queue: Promise<unknown> = Promise.resolve();
@@ -220,6 +221,7 @@ export class Archiver {
       if (continued) continuity = await this.#continue(continued, current, follower, appender, signal);
       if (continuity !== 'equal') gap.abort();
       if (!gap.signal.aborted) this.#writing = { appender, run };
+      this.isFailing = false;
       if (continuity === 'equal') await this.#keepWriting(current, follower, appender, isOver, signal);
       await confirming;
     } catch (error) {
@@ -398,6 +400,7 @@ export class Archiver {
   }
 
   #warn(error: unknown, signal: AbortSignal): void {
+    if (isDiskFull(error)) this.isFailing = true;
     if (signal.aborted || this.options.host.clock.now() - this.#warnedMs < warningIntervalMs) return;
     this.#warnedMs = this.options.host.clock.now();
     this.options.logger.error('archive-failed', 'cannot write the archive', failureFields(error));

@@ -33,12 +33,12 @@ export function problemsOf(
   segments: readonly Segment[],
   stretches: readonly Stretch[],
   backups: readonly NamedFile[],
-): { readonly damaged: string[]; readonly missing: string[] } {
+): string[] {
   const paths = new Set(backups.map(({ path }) => path));
   const damaged = segments.flatMap(({ path, problem }) => (problem ? `${basename(path)}: ${problem}` : []));
   const missing = stretches.flatMap((stretch, index) => [
     ...missingBetween(stretches[index - 1]?.at(-1), stretch[0]),
     ...withoutBase(stretch, paths),
   ]);
-  return { damaged, missing };
+  return [...damaged, ...missing];
 }

@@ -145,13 +145,10 @@ export async function archivedRestore(
         ),
       );
   const warnings = [...uncertaintyWarnings(moment), ...planWarnings(planned)];
-  if (requested === 'latest') {
-    const hasLaterRevisions = archive.highestRevision > moment.revision;
-    const problems = archive.problems.filter(
-      (problem) => hasLaterRevisions || !archive.missing.includes(problem),
-    );
-    for (const problem of problems.slice(-3)) warnings.push(`later moments may be lost: ${problem}`);
-  }
+  // Users and leases change without a revision, so no gap is known to be harmless. The last ones are the most likely to matter.
+  if (requested === 'latest')
+    for (const problem of archive.problems.slice(-3))
+      warnings.push(`the directory has damage, which can hide later moments: ${problem}`);
   if (!flags.json) {
     terminal.note(`restoring ${momentText(moment)}`);
     terminal.note(planText(planned));

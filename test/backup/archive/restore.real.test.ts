@@ -151,24 +151,20 @@ describe('an archive of revisions', () => {
       expect(stderr).to.match(/^ {2}synod snapshot restore \S+ --at '\d{4}-.* --id 2 /m);
     }));
 
-  it('warns that the latest moment may be lost only if a missing file can have hidden it', () =>
-    Groups.with(
-      { groups: 1, optionsOf: () => archiving({ intervalMs: 1000, keep: 100 }) },
-      async (groups) => {
-        await archivedThrough(archive, 1);
-        await until('there are three backups', hangLimitMs, () => files('.db').length >= 3 || undefined);
-        await archivedThrough(archive, (await etcdAt(groups)(1).put(put('last', 'x'))).header!.revision);
+  it('warns that a gap can hide the latest moment, also if no revision follows it', () =>
+    Groups.with({ groups: 1, optionsOf: () => archiving() }, async (groups) => {
+      await archivedThrough(archive, 1);
+      for (let starts = 0; starts < 2; starts += 1) {
+        const count = files('.revisions').length;
         await groups.stop(1);
-        const second = files('.db').sort()[1]!.replace(/db$/, 'revisions');
-        rmSync(join(archive, second));
-        expect((await list()).problems.join()).to.include('missing');
-        expect((await restore(directory.path, archive, '--at', 'latest')).stderr).not.to.include(
-          'may be lost',
-        );
-        writeFileSync(join(archive, second.replace(/-\d{4}-(?=\d\d-\d\dT)/, '-2999-')), 'damaged'.repeat(10));
-        expect((await restore(directory.path, archive, '--at', 'latest')).stderr).to.include('may be lost');
-      },
-    ));
+        await groups.start(1);
+        await until('a file is begun', hangLimitMs, () => files('.revisions').length > count || undefined);
+      }
+      await groups.stop(1);
+      rmSync(join(archive, files('.revisions').sort().at(-2)!));
+      const { stderr } = await restore(directory.path, archive, '--at', 'latest');
+      expect(stderr).to.match(/can hide later moments: records at revision 1 are missing/);
+    }));
 
   it('does not take the end of the archive for the latest moment if a backup is newer', () => {
     let isArchiving = true;
