@@ -1,6 +1,8 @@
+import { mock } from 'node:test';
 import { expect } from 'chai';
 import { Archive } from '../../src/backup/archive/archive.js';
 import type { BackupOptions } from '../../src/backup/schedule.js';
+import { ExternalSort } from '../../src/nodejs/external-sort.js';
 import type { Replica } from '../../src/replica/replica.js';
 import { Cancellation } from '../../src/runtime/cancellation.js';
 import { ArchivedCluster } from '../../src/sim/archive/cluster.js';
@@ -196,6 +198,22 @@ describe('the backups of a replica', function () {
       'the backup directory lacks the latest revisions; see archive-failed in the log',
     );
     files.capacityBytes = Infinity;
+    await pass(3000);
+    expect(backups().trouble).to.equal('');
+  });
+
+  it('report a full directory that keeps a restarted replica from continuing its chain', async () => {
+    const { pass, restart, backups } = await started();
+    // The comparison of a large store spills to a real file, which the simulated directory cannot refuse.
+    const full = Object.assign(new Error('no space left on device'), { code: 'ENOSPC' });
+    const spill = mock.method(ExternalSort.prototype, 'add', () => Promise.reject(full));
+    try {
+      restart();
+      await pass(3000);
+      expect(backups().trouble).to.include('lacks the latest revisions');
+    } finally {
+      spill.mock.restore();
+    }
     await pass(3000);
     expect(backups().trouble).to.equal('');
   });
