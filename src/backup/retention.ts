@@ -63,7 +63,7 @@ export class BackupDirectory {
     });
   }
 
-  /** Reads only the start of each file. */
+  /** Reads only the start of each file, except for the short one with which a chain begins. */
   list(): Promise<OwnFiles> {
     const { incarnation } = this.registry;
     return this.watch.track(async (onProgress) => {
@@ -86,7 +86,11 @@ export class BackupDirectory {
           else if (problem === undefined) baseless.unshift(file);
         } else if (opening.incarnation === incarnation) {
           if (backup !== undefined) lastOfChain.set(opening.chain, backup);
-          if (backup && firstOfChain && continues(segment, await readSegment(firstOfChain)))
+          if (
+            backup &&
+            firstOfChain &&
+            continues(segment, await readSegment(firstOfChain).finally(onProgress))
+          )
             backup.preceding.push(...baseless.splice(-1));
           firstOfChain = opening.afterBytes === 0 && !lastOfChain.has(opening.chain) ? file : undefined;
           (lastOfChain.get(opening.chain)?.revisions ?? baseless).push(file);

@@ -202,20 +202,29 @@ describe('the backups of a replica', function () {
     expect(backups().trouble).to.equal('');
   });
 
-  it('report a full directory that keeps a restarted replica from continuing its chain', async () => {
-    const { pass, restart, backups } = await started();
-    // The comparison of a large store spills to a real file, which the simulated directory cannot refuse.
-    const full = Object.assign(new Error('no space left on device'), { code: 'ENOSPC' });
-    const spill = mock.method(ExternalSort.prototype, 'add', () => Promise.reject(full));
-    try {
-      restart();
+  for (const code of ['ENOSPC', 'EROFS'])
+    it(`report ${code} if it keeps a restarted replica from continuing its chain`, async () => {
+      const { pass, restart, backups } = await started();
+      // The comparison of a large store spills to a real file, which the simulated directory cannot refuse.
+      const refusal = Object.assign(new Error(code), { code, syscall: 'mkdtemp' });
+      const spill = mock.method(ExternalSort.prototype, 'add', () => Promise.reject(refusal));
+      try {
+        restart();
+        await pass(3000);
+        expect(backups().trouble).to.include('lacks the latest revisions');
+      } finally {
+        spill.mock.restore();
+      }
       await pass(3000);
-      expect(backups().trouble).to.include('lacks the latest revisions');
-    } finally {
-      spill.mock.restore();
-    }
-    await pass(3000);
-    expect(backups().trouble).to.equal('');
+      expect(backups().trouble).to.equal('');
+    });
+
+  it('report their problems from the oldest file to the newest', async () => {
+    const { files, paths, archive, pass, damage } = await started({ intervalMs: 2000, keep: 10 });
+    await pass(5000);
+    files.lose(paths('.revisions')[2]!);
+    await damage(paths('.revisions').at(-1)!);
+    expect((await archive()).problems.join('\n')).to.match(/^.* are missing before .*\n.* is damaged .*$/);
   });
 
   it('report revisions without a backup as a problem', async () => {

@@ -6,7 +6,6 @@
 import { ExternalSort } from '../../nodejs/external-sort.js';
 import type { ChangeFollower } from '../../replica/change-follower.js';
 import type { Replica } from '../../replica/replica.js';
-import { isDiskFull } from '../../runtime/errors.js';
 import type { Logger } from '../../runtime/logger.js';
 import { ampleMemory } from '../../runtime/memory-plan.js';
 import { TimeSlices } from '../../runtime/time-slices.js';
@@ -120,7 +119,7 @@ class Run {
 export class Archiver {
   /** Whether the first attempt to continue a chain is running. A backup that did not wait for it would have to be saved again. */
   isComparing = false;
-  /** Whether the last attempt to append revisions has failed, or a full disk keeps a chain from continuing. */
+  /** Whether the last attempt to append revisions has failed, or an error of the file system keeps a chain from continuing. */
   isFailing = false;
   #writing: { readonly appender: Appender; readonly run: Run } | undefined;
   #queue: Promise<unknown> = Promise.resolve();
@@ -400,7 +399,7 @@ export class Archiver {
   }
 
   #warn(error: unknown, signal: AbortSignal): void {
-    if (isDiskFull(error)) this.isFailing = true;
+    if (error instanceof Error && 'syscall' in error) this.isFailing = true;
     if (signal.aborted || this.options.host.clock.now() - this.#warnedMs < warningIntervalMs) return;
     this.#warnedMs = this.options.host.clock.now();
     this.options.logger.error('archive-failed', 'cannot write the archive', failureFields(error));

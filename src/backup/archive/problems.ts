@@ -1,6 +1,6 @@
 import { basename } from 'node:path';
 import type { Stretch } from './histories.js';
-import { backupPathOf, type NamedFile } from './names.js';
+import { backupPathOf, compareStamps, type NamedFile } from './names.js';
 import type { Segment } from './segment.js';
 
 function missingBetween(before: Segment | undefined, first: Segment | undefined): string[] {
@@ -28,17 +28,21 @@ function withoutBase(stretch: Stretch, backups: ReadonlySet<string>): string[] {
   ];
 }
 
-/** Describes the files of revisions that are damaged, and all files that are missing. */
+/** Describes the files of revisions that are damaged, and all files that are missing, oldest first. */
 export function problemsOf(
   segments: readonly Segment[],
   stretches: readonly Stretch[],
   backups: readonly NamedFile[],
 ): string[] {
   const paths = new Set(backups.map(({ path }) => path));
-  const damaged = segments.flatMap(({ path, problem }) => (problem ? `${basename(path)}: ${problem}` : []));
-  const missing = stretches.flatMap((stretch, index) => [
-    ...missingBetween(stretches[index - 1]?.at(-1), stretch[0]),
-    ...withoutBase(stretch, paths),
-  ]);
-  return [...damaged, ...missing];
+  const problems: { readonly file: Segment; readonly text: string }[] = [];
+  for (const [index, stretch] of stretches.entries()) {
+    const [file] = stretch;
+    if (file === undefined) continue;
+    const texts = [...missingBetween(stretches[index - 1]?.at(-1), file), ...withoutBase(stretch, paths)];
+    for (const text of texts) problems.push({ file, text });
+  }
+  for (const file of segments)
+    if (file.problem) problems.push({ file, text: `${basename(file.path)}: ${file.problem}` });
+  return problems.sort((one, other) => compareStamps(one.file, other.file)).map(({ text }) => text);
 }
