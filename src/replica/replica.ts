@@ -210,7 +210,8 @@ export class Replica<Opened extends Engine = Engine> {
     const shared = { registry, links, state, divergenceDetector, log };
     const turns = { precedence: this.#precedence, isServing: () => this.#participates, clock };
     this.readProbe = new ReadProbe({
-      readBarrier: (signal) => log.readBarrier(signal),
+      // A replica that redirects all reads has no barrier. It must count as serving, or a rolling upgrade would wait for it forever.
+      readBarrier: (signal) => (this.engine.redirectsClients ? Promise.resolve() : log.readBarrier(signal)),
       isDue: () => this.#participates,
       electionTimeoutMs: settings.electionTimeoutMs,
       clock,

@@ -145,6 +145,11 @@ export class OmnipaxosLog<Result> implements ReplicatedLog<Result> {
     return (kind === 'leading' || kind === 'following') && !this.#isLeaderOverdue;
   }
 
+  /** Whether the leader is so old that it serves only the clients that call it directly. */
+  get redirectsClients(): boolean {
+    return !acceptsSubmissions(this.#peer.core.phase);
+  }
+
   propose(
     command: Uint8Array,
     signal: CancelSignal,

@@ -1,5 +1,6 @@
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { errorMessage } from '../../../src/runtime/errors.js';
 import { stateVersions } from '../../../src/state/versions.js';
 import { peerAddressOf } from '../../../src/server/addresses.js';
 import type { EndpointStatus, ReachableStatus } from '../../../src/status/report.js';
@@ -82,7 +83,12 @@ export class MixedCluster {
       this.#checkProcesses();
       return (await holds()) || undefined;
     };
-    await until(what, hangLimitMs, check);
+    try {
+      await until(what, hangLimitMs, check);
+    } catch (error) {
+      const logs = [...this.#running].map(([id, { stderr }]) => `replica ${id}:\n${stderr.slice(-3000)}`);
+      throw new Error([errorMessage(error), ...logs].join('\n'), { cause: error });
+    }
   }
 
   /** Waits until all running replicas respond, and the condition holds for their responses. */
