@@ -77,7 +77,9 @@ describe('synod dev with a data directory', () => {
     await dev.printed('stdout', new RegExp(`^ready: [^]*^replica 2 pid (?!${victim.pid} )\\d+ `, 'm'));
     const back = replicasIn(dev.stdout).at(-1)!;
     expect(back).to.deep.equal({ ...victim, pid: back.pid });
-    expect(await commandLineOf(back.pid)).to.match(/ --data-dir \S+\/data\/replica-2$/);
+    expect(await commandLineOf(back.pid)).to.match(
+      / --data-dir \S+\/data\/replica-2 --trail-dir \S+ --trail-max-bytes 64MiB$/,
+    );
     await until('replica 2 catches up', hangLimitMs, async () => {
       const { stdout } = await runClient(['status', '--json', '--endpoints', addresses.join()]);
       const status = JSON.parse(stdout) as {
