@@ -146,9 +146,14 @@ export async function archivedRestore(
       );
   const warnings = [...uncertaintyWarnings(moment), ...planWarnings(planned)];
   // Users and leases change without a revision, so no gap is known to be harmless. The last ones are the most likely to matter.
-  if (requested === 'latest')
-    for (const problem of archive.problems.slice(-3))
+  if (requested === 'latest') {
+    const { problems } = archive;
+    const shown = problems.slice(-3);
+    for (const problem of shown)
       warnings.push(`the directory has damage, which can hide later moments: ${problem}`);
+    if (problems.length > shown.length)
+      warnings.push(`the directory has ${problems.length} problems; \`synod backup list\` shows all`);
+  }
   if (!flags.json) {
     terminal.note(`restoring ${momentText(moment)}`);
     terminal.note(planText(planned));

@@ -164,6 +164,15 @@ describe('an archive of revisions', () => {
       rmSync(join(archive, files('.revisions').sort().at(-2)!));
       const { stderr } = await restore(directory.path, archive, '--at', 'latest');
       expect(stderr).to.match(/can hide later moments: records at revision 1 are missing/);
+
+      for (const year of [2001, 2002, 2003, 2004])
+        writeFileSync(
+          join(archive, `synod-other-2-${year}-01-01T000000.000Z.revisions`),
+          'damaged'.repeat(10),
+        );
+      const crowded = await restore(join(directory.path, 'again'), archive, '--at', 'latest');
+      expect(crowded.stderr).to.include('records at revision 1 are missing');
+      expect(crowded.stderr).to.include('has 5 problems; `synod backup list` shows all');
     }));
 
   it('does not take the end of the archive for the latest moment if a backup is newer', () => {
