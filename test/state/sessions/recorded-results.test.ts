@@ -27,6 +27,7 @@ const recorded: Record<number, string> = {
   14: 'b26e1e3135cd014f',
   15: 'ced336bf7ff60972',
   16: '48b4e86e77d028b5',
+  17: '9b036c6eddb9a13b',
 };
 
 const inKeyOrder = (_: string, value: unknown) =>
