@@ -1,6 +1,6 @@
 import { basename } from 'node:path';
 import type { Stretch } from './histories.js';
-import { backupPathOf, compareStamps, type NamedFile } from './names.js';
+import { backupPathOf, type NamedFile } from './names.js';
 import type { Segment } from './segment.js';
 
 function missingBetween(before: Segment | undefined, first: Segment | undefined): string[] {
@@ -28,21 +28,29 @@ function withoutBase(stretch: Stretch, backups: ReadonlySet<string>): string[] {
   ];
 }
 
-/** Describes the files of revisions that are damaged, and all files that are missing, oldest first. */
+/**
+ * Describes the files of revisions that are damaged, and all files that are missing, oldest first.
+ * @param segments in the order of `listFiles`
+ */
 export function problemsOf(
   segments: readonly Segment[],
   stretches: readonly Stretch[],
   backups: readonly NamedFile[],
 ): string[] {
   const paths = new Set(backups.map(({ path }) => path));
-  const problems: { readonly file: Segment; readonly text: string }[] = [];
-  for (const [index, stretch] of stretches.entries()) {
-    const [file] = stretch;
-    if (file === undefined) continue;
-    const texts = [...missingBetween(stretches[index - 1]?.at(-1), file), ...withoutBase(stretch, paths)];
-    for (const text of texts) problems.push({ file, text });
-  }
-  for (const file of segments)
-    if (file.problem) problems.push({ file, text: `${basename(file.path)}: ${file.problem}` });
-  return problems.sort((one, other) => compareStamps(one.file, other.file)).map(({ text }) => text);
+  const missingAt = new Map(
+    stretches.map((stretch, index) => [
+      stretch[0],
+      [...missingBetween(stretches[index - 1]?.at(-1), stretch[0]), ...withoutBase(stretch, paths)],
+    ]),
+  );
+  // Each replica counts its own eras. To keep its order after a clock was set back, a file is dated no earlier than its predecessors.
+  const latestMs = new Map<string, number>();
+  const problems = segments.flatMap((file) => {
+    const timeMs = Math.max(file.timeMs, latestMs.get(file.owner) ?? 0);
+    latestMs.set(file.owner, timeMs);
+    const damage = file.problem ? [`${basename(file.path)}: ${file.problem}`] : [];
+    return [...(missingAt.get(file) ?? []), ...damage].map((text) => ({ timeMs, text }));
+  });
+  return problems.sort((one, other) => one.timeMs - other.timeMs).map(({ text }) => text);
 }

@@ -10,6 +10,8 @@ import type { NamedFile } from './names.js';
 
 const at = { headBytes: 0, bodyBytes: 4, contentCrc: 8, ownCrc: 12, content: 16 } as const;
 const blockBytes = 1024 * 1024;
+/** A power cut tears only the last write, which is far shorter. The limit bounds the time that a padded file costs. */
+const tornLimitBytes = 256 * 2 ** 20;
 
 export const archiveFormat = 1;
 
@@ -35,6 +37,7 @@ export class DamagedRecord extends Error {
  * @throws DamagedRecord unless the zeros at the end of the file reach into these bytes
  */
 async function requireTornEnd(file: ReadableFile, offset: number, end: number): Promise<void> {
+  if (file.bytes - end > tornLimitBytes) throw new DamagedRecord(offset);
   for (let start = end - 1; start < file.bytes; start += blockBytes) {
     const block = await file.read(start, Math.min(blockBytes, file.bytes - start));
     if (!block.equals(Buffer.alloc(block.length))) throw new DamagedRecord(offset);

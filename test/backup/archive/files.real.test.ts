@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { copyFileSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { copyFileSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Changes, Frame } from '../../../gen/synod/archive/v1/archive.js';
 import { exitCodes } from '../../../src/cli/errors.js';
@@ -105,6 +105,29 @@ describe('the files of an archive', () => {
       writeFileSync(path, Buffer.concat([torn, record]));
       expect((await Archive.open(directory.path)).problems.join()).to.include('damaged');
     }
+  });
+
+  it('are damaged if they end in more zeros than a crash can leave', async () => {
+    const { path } = (await listFiles(directory.path, suffixes.revisions))[0]!;
+    const { length } = readFileSync(path);
+    truncateSync(path, length + 100 * 2 ** 20);
+    expect((await Archive.open(directory.path)).problems).to.deep.equal([]);
+    truncateSync(path, 2 ** 30);
+    const { highestRevision, problems } = await Archive.open(directory.path);
+    expect(problems.join()).to.include(`damaged at byte ${length}`);
+    expect(highestRevision).to.equal(4);
+  });
+
+  it('have their problems listed oldest first, also if the clock of one replica was set back', async () => {
+    const names = [
+      'synod-cluster-2-2003-01-01T000000.000Z.revisions',
+      'synod-cluster-2-2001-01-01T000000.000Z.1.revisions',
+      'synod-cluster-3-2004-01-01T000000.000Z.revisions',
+      'synod-cluster-2-2005-01-01T000000.000Z.1.revisions',
+    ];
+    for (const name of names) writeFileSync(join(directory.path, name), 'damaged'.repeat(10));
+    const { problems } = await Archive.open(directory.path);
+    expect(problems.map((problem) => problem.split(':')[0])).to.deep.equal(names);
   });
 
   it('do not continue across a lost file that has no revisions', async () => {
