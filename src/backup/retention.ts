@@ -75,6 +75,7 @@ export class BackupDirectory {
       }
       const baseless: NamedFile[] = [];
       const lastOfChain = new Map<string, OwnBackup>();
+      // A chain's first file begins before its first backup, so it counts as baseless until the next file shows that backup.
       let firstOfChain: NamedFile | undefined;
       for (const file of await this.names.list(suffixes.revisions)) {
         const segment = await readSegment(file, 0).finally(onProgress);
@@ -85,13 +86,11 @@ export class BackupDirectory {
           if (backup !== undefined) backup.revisions.push(file);
           else if (problem === undefined) baseless.unshift(file);
         } else if (opening.incarnation === incarnation) {
-          if (backup !== undefined) lastOfChain.set(opening.chain, backup);
-          if (
-            backup &&
-            firstOfChain &&
-            continues(segment, await readSegment(firstOfChain).finally(onProgress))
-          )
-            backup.preceding.push(...baseless.splice(-1));
+          if (backup !== undefined) {
+            lastOfChain.set(opening.chain, backup);
+            if (firstOfChain && continues(segment, await readSegment(firstOfChain).finally(onProgress)))
+              backup.preceding.push(...baseless.splice(baseless.indexOf(firstOfChain), 1));
+          }
           firstOfChain = opening.afterBytes === 0 && !lastOfChain.has(opening.chain) ? file : undefined;
           (lastOfChain.get(opening.chain)?.revisions ?? baseless).push(file);
         } else backups.delete(backupPathOf(file));
