@@ -1,6 +1,7 @@
 import { Argument, Option } from 'commander';
 import type { EngineName } from '../../replica/engine/engine.js';
 import { defaultEngine, defaultRevisionBump } from '../../bootstrap/defaults.js';
+import { errorMessage } from '../../runtime/errors.js';
 import { historyOption, parseRevision } from '../archive/definition.js';
 import { parseTime } from '../archive/time.js';
 import {
@@ -38,6 +39,14 @@ function parseRestoreId(text: string): string {
 
 /** Flags that restore a single replica; the others restore a whole cluster for `dev`. */
 const singleReplica = ['id', 'peers'];
+
+function parseMoment(text: string): number | 'latest' {
+  try {
+    return text === 'latest' ? text : parseTime(text);
+  } catch (error) {
+    throw new RangeError(`${errorMessage(error)}, or latest`, { cause: error });
+  }
+}
 
 const notWithArchive = ['bumpRevision', 'newer'];
 
@@ -89,7 +98,7 @@ export const snapshotDefinition = (): CommandGroup => ({
         valueOption(
           '--at <time>',
           'for a backup directory: latest, or a time such as "2026-12-30 14:05" or "10m ago"',
-          (text) => (text === 'latest' ? text : parseTime(text)),
+          parseMoment,
         ).conflicts(notWithArchive),
         valueOption(
           '--at-revision <revision>',

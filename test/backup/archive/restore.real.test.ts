@@ -143,6 +143,8 @@ describe('an archive of revisions', () => {
       const late = await restore(directory.path, archive, '--at', '2999-01-01 00:00');
       expect(late.exitCode).to.equal(exitCodes.storage);
       expect(late.stderr).to.include(`it ends at revision ${revision}, which --at latest restores`);
+      const misspelled = await restore(directory.path, archive, '--at', 'lastest');
+      expect(misspelled.stderr).to.include('"10m ago", or latest');
       const latest = await restore(directory.path, archive, '--at', 'latest');
       expect(await latest.use((copy) => contentOf(copy))).to.deep.equal(content);
 
