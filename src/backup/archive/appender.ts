@@ -48,8 +48,8 @@ export class Appender {
       await this.#handle?.truncate(this.#fileBytes).catch(() => this.close());
       throw error;
     }
-    await this.#handle?.datasync().catch(async (error: unknown) => {
-      // A later sync could succeed without these bytes.
+    await this.#sync(this.#fileBytes + records.length).catch(async (error: unknown) => {
+      // A later sync could succeed without these bytes, and a reader would not get past foreign ones.
       await this.close();
       throw error;
     });
@@ -88,6 +88,12 @@ export class Appender {
     this.#fileBytes = 0;
     this.#countDurable(record);
     return stamp;
+  }
+
+  async #sync(expectedBytes: number): Promise<void> {
+    await this.#handle?.datasync();
+    if ((await this.#handle?.stat())?.size !== expectedBytes)
+      throw new Error(`another program has changed the length of ${this.#file.path}`);
   }
 
   #countDurable({ length }: Buffer): void {

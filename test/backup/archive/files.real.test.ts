@@ -118,6 +118,15 @@ describe('the files of an archive', () => {
     expect(highestRevision).to.equal(4);
   });
 
+  it('continue in a new file if another program has changed the length of the open one', async () => {
+    const { path } = (await listFiles(directory.path, suffixes.revisions))[0]!;
+    truncateSync(path, readFileSync(path).length + 100);
+    const failure = await appender.append(...frame(2000, [5])).catch((error: unknown) => error);
+    expect(String(failure)).to.include('another program has changed');
+    await appender.append(...frame(2000, [5]));
+    expect((await restored({ revision: 5 })).revisions).to.deep.equal([2, 3, 4, 5]);
+  });
+
   it('have their problems listed oldest first, also if the clock of one replica was set back', async () => {
     const names = [
       'synod-cluster-2-2003-01-01T000000.000Z.revisions',
