@@ -122,13 +122,17 @@ async function readDirectory(
 
 /** The backups and the files of revisions in a directory, of any replicas and clusters. */
 export class Archive {
-  /** @param problems of the files that have been read so far */
+  /**
+   * @param revisionProblems of the files of revisions, oldest first
+   * @param problems the same, followed by those of the backups that have been read so far
+   */
   private constructor(
     readonly directory: string,
     readonly files: Files,
     readonly backups: readonly NamedFile[],
     readonly histories: readonly ArchivedHistory[],
-    readonly problems: string[],
+    readonly revisionProblems: readonly string[],
+    readonly problems = [...revisionProblems],
     private readonly opened = new Map<string, Promise<SavedFile | undefined>>(),
   ) {}
 
@@ -142,7 +146,8 @@ export class Archive {
 
   /** Has only the revisions of one history, but the backups and the problems of the whole directory. */
   of(history: ArchivedHistory): Archive {
-    return new Archive(this.directory, this.files, this.backups, [history], this.problems, this.opened);
+    const { directory, files, backups, revisionProblems, problems } = this;
+    return new Archive(directory, files, backups, [history], revisionProblems, problems, this.opened);
   }
 
   get stretches(): Stretch[] {

@@ -84,6 +84,18 @@ function requestedTarget({ at, atRevision }: ArchiveFlags): Target | 'latest' | 
   return at === 'latest' ? at : { timeMs: at };
 }
 
+/** Users and leases change without a revision, so no gap is known to be harmless. The last ones are the most likely to matter. */
+function damageWarnings({ problems, revisionProblems }: Archive): string[] {
+  const backupProblems = problems.slice(revisionProblems.length);
+  const shown = [...revisionProblems.slice(-3), ...backupProblems.slice(-3)];
+  const warnings = shown.map(
+    (problem) => `the directory has damage, which can hide later moments: ${problem}`,
+  );
+  if (problems.length > shown.length)
+    warnings.push(`the directory has at least ${problems.length} problems; \`synod backup list\` shows all`);
+  return warnings;
+}
+
 /** Finds the state that `synod backup verify` rehearses. @throws CommandFailure unless that is the end of the archive */
 async function latestTarget(
   archive: Archive,
@@ -101,7 +113,10 @@ async function latestTarget(
     );
   if (latest.moment === undefined)
     throw wrongUsage(
-      `the latest state is in the backup ${latest.file.path}, which no archive continues; restore that file, without --at`,
+      [
+        `the latest state is in the backup ${latest.file.path}, which no archive continues; restore that file, without --at`,
+        ...damageWarnings(archive),
+      ].join('; '),
     );
   return { target: latest.moment.target, history: history.id };
 }
@@ -145,15 +160,7 @@ export async function archivedRestore(
         ),
       );
   const warnings = [...uncertaintyWarnings(moment), ...planWarnings(planned)];
-  // Users and leases change without a revision, so no gap is known to be harmless. The last ones are the most likely to matter.
-  if (requested === 'latest') {
-    const { problems } = archive;
-    const shown = problems.slice(-3);
-    for (const problem of shown)
-      warnings.push(`the directory has damage, which can hide later moments: ${problem}`);
-    if (problems.length > shown.length)
-      warnings.push(`the directory has ${problems.length} problems; \`synod backup list\` shows all`);
-  }
+  if (requested === 'latest') warnings.push(...damageWarnings(archive));
   if (!flags.json) {
     terminal.note(`restoring ${momentText(moment)}`);
     terminal.note(planText(planned));

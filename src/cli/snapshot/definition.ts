@@ -42,7 +42,7 @@ const singleReplica = ['id', 'peers'];
 
 function parseMoment(text: string): number | 'latest' {
   try {
-    return text === 'latest' ? text : parseTime(text);
+    return text.trim().toLowerCase() === 'latest' ? 'latest' : parseTime(text);
   } catch (error) {
     throw new RangeError(`${errorMessage(error)}, or latest`, { cause: error });
   }

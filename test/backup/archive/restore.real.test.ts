@@ -145,7 +145,7 @@ describe('an archive of revisions', () => {
       expect(late.stderr).to.include(`it ends at revision ${revision}, which --at latest restores`);
       const misspelled = await restore(directory.path, archive, '--at', 'lastest');
       expect(misspelled.stderr).to.include('"10m ago", or latest');
-      const latest = await restore(directory.path, archive, '--at', 'latest');
+      const latest = await restore(directory.path, archive, '--at', 'Latest');
       expect(await latest.use((copy) => contentOf(copy))).to.deep.equal(content);
 
       const place = ['--data-dir', join(directory.path, 'one'), '--id', '1', '--peers', '1=a:1,2=b:1'];
@@ -172,9 +172,11 @@ describe('an archive of revisions', () => {
           join(archive, `synod-other-2-${year}-01-01T000000.000Z.revisions`),
           'damaged'.repeat(10),
         );
+      for (const replica of [3, 4, 5])
+        writeFileSync(join(archive, `synod-other-${replica}-2001-01-01T000000.000Z.db`), 'damaged');
       const crowded = await restore(join(directory.path, 'again'), archive, '--at', 'latest');
       expect(crowded.stderr).to.include('records at revision 1 are missing');
-      expect(crowded.stderr).to.include('has 5 problems; `synod backup list` shows all');
+      expect(crowded.stderr).to.include('has at least 8 problems; `synod backup list` shows all');
     }));
 
   it('does not take the end of the archive for the latest moment if a backup is newer', () => {
@@ -190,7 +192,9 @@ describe('an archive of revisions', () => {
       const count = files('.db').length + 2;
       await until('a backup has the write', hangLimitMs, () => files('.db').length >= count || undefined);
       await groups.stop(1);
+      writeFileSync(join(archive, 'synod-other-2-2001-01-01T000000.000Z.revisions'), 'damaged'.repeat(10));
       const { exitCode, stderr } = await restore(directory.path, archive, '--at', 'latest');
+      expect(stderr).to.match(/can hide later moments: synod-other-2-2001/);
       expect(exitCode).to.equal(exitCodes.usage);
       expect(stderr).to.match(/the latest state is in the backup \S+\.db, .*; restore that file/);
     });
