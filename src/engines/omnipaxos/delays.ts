@@ -73,6 +73,8 @@ export class ProbedLink {
   readonly history = new DelayHistory();
   /** Whether the latest probe with padding has returned in time. */
   hasCarriedPadding = false;
+  /** When the latest probe that has a response was sent. */
+  answeredSentMs = -Infinity;
   /** The probes without a response, the oldest first. */
   #open: { readonly number: number; readonly sentMs: number; readonly isPadded: boolean }[] = [];
   #lastNumber = 0;
@@ -94,6 +96,7 @@ export class ProbedLink {
     const probe = this.#open.find((each) => each.number === number);
     this.#open = this.#open.filter((each) => each.number > number);
     if (probe === undefined) return;
+    this.answeredSentMs = probe.sentMs;
     const roundTripMs = nowMs - probe.sentMs;
     const isLate = this.#isLate(roundTripMs, probe.isPadded ? paddedFactor : usualFactor);
     if (probe.isPadded) this.hasCarriedPadding = !isLate;

@@ -67,6 +67,8 @@ export class Probes {
   #probedAtTick = -Infinity;
   #hasTraffic = false;
   #wasLeaderMissing = false;
+  #leader: ReplicaId | undefined;
+  #leaderChangedMs = -Infinity;
 
   constructor(options: ProbesOptions) {
     this.#options = options;
@@ -107,10 +109,14 @@ export class Probes {
     return this.#options.core.isConnected(id) && !this.#peerOf(id).link.history.isDisturbed ? 1 : 0;
   }
 
-  /** Heartbeats alone do not count, because their sender may hear a leader that has been deposed. */
-  hearsLeader(id: ReplicaId): boolean {
+  /**
+   * Whether a peer hears the leader, or has responded to no probe since the leader changed: a delayed denial can be about the previous
+   * one. Heartbeats alone do not count, because their sender may hear a leader that has been deposed.
+   */
+  mayHearLeader(id: ReplicaId): boolean {
     const peer = this.#peers.get(id);
-    return peer !== undefined && peer.answersProbes && peer.hearsLeader;
+    if (peer === undefined || !peer.answersProbes) return false;
+    return peer.hearsLeader || peer.link.answeredSentMs < this.#leaderChangedMs;
   }
 
   /** Tests whether the links to these peers are much wider than the link of the leader. `isWide` has the results. */
@@ -162,10 +168,12 @@ export class Probes {
 
   /** Counts an election timeout. @param isAwaited whether a peer owes a heartbeat */
   tick(isAwaited: (peer: ReplicaId) => boolean): void {
-    const { me, core } = this.#options;
+    const { me, core, clock } = this.#options;
     this.#ticks += 1;
     if (this.#ticks % periodTimeouts === 0) this.#endPeriod();
     const leader = core.latestLeader;
+    if (leader !== this.#leader) this.#leaderChangedMs = clock.now();
+    this.#leader = leader;
     const isFollower = leader !== undefined && leader !== me;
     this.#testLinks(isFollower && (isAwaited(leader) || !core.election.hasLiveLeader));
     const hasDelays = this.#probed().some((id) => isAwaited(id) || !this.isSteady(id));

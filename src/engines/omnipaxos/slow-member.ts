@@ -23,6 +23,8 @@ const widthTestTimeouts = 30;
 const pauseTimeouts = 6000;
 /** The pause passes this many times faster while the successor is not slow. */
 const reliefFactor = 10;
+/** A replaced leader can get the reports that found it slow up to this many election timeouts later. */
+const lateReportTimeouts = 10;
 
 export interface SlowMember {
   readonly id: ReplicaId;
@@ -32,6 +34,9 @@ export interface SlowMember {
 export class SlowMemberRules {
   #leader: ReplicaId | undefined;
   #wasLeaderSuspected = false;
+  /** The previous leader, while it is open whether it was replaced for being slow. */
+  #predecessor: ReplicaId | undefined;
+  #leaderTimeouts = 0;
   #slowLeaderTimeouts = 0;
   #pauseLeftTimeouts = 0;
 
@@ -53,20 +58,14 @@ export class SlowMemberRules {
     const { epoch, latestLeader } = core;
     const peers = epoch.voters.filter((id) => id !== me && id !== latestLeader);
     if (includesMajority(epoch, [me, ...peers.filter((id) => probes.isSteady(id))])) return false;
-    return peers.some((id) => responding.has(id) && probes.hearsLeader(id));
+    return peers.some((id) => responding.has(id) && probes.mayHearLeader(id));
   }
 
   /** Counts an election timeout, and returns whether this replica should replace the leader now. */
   tick(): boolean {
     const leader = this.core.latestLeader;
     if (leader === undefined) return false;
-    const isSuspected = this.#isSuspected(leader);
-    // The load does not explain the delays of a member that had them before it led.
-    if (leader !== this.#leader && isSuspected) this.#pauseLeftTimeouts = 0;
-    else if (leader !== this.#leader && this.#wasLeaderSuspected) this.#pauseLeftTimeouts = pauseTimeouts;
-    this.#leader = leader;
-    this.#wasLeaderSuspected = isSuspected;
-    if (this.#pauseLeftTimeouts > 0) this.#pauseLeftTimeouts -= isSuspected ? 1 : reliefFactor;
+    this.#updatePause(leader);
     const witnesses = this.#promptWitnessesOf(leader);
     const cause = this.probes.causeAt(leader);
     // The work of a busy leader would move to its successor.
@@ -78,6 +77,26 @@ export class SlowMemberRules {
     // The links between followers carry no entries, so they are prompt even if they are as narrow as the full link of the leader.
     if (sinceTurnTimeouts % widthTestTimeouts === 0) this.probes.testWidth(witnesses, leader);
     return includesMajority(this.core.epoch, [this.me, ...witnesses.filter((id) => this.probes.isWide(id))]);
+  }
+
+  #updatePause(leader: ReplicaId): void {
+    const isSuspected = this.#isSuspected(leader);
+    if (leader !== this.#leader) {
+      // The load does not explain the delays of a member that had them before it led.
+      if (isSuspected) this.#pauseLeftTimeouts = 0;
+      else if (this.#wasLeaderSuspected) this.#pauseLeftTimeouts = pauseTimeouts;
+      this.#predecessor = isSuspected || this.#wasLeaderSuspected ? undefined : this.#leader;
+      this.#leaderTimeouts = 0;
+    }
+    this.#leader = leader;
+    this.#wasLeaderSuspected = isSuspected;
+    this.#leaderTimeouts += 1;
+    if (this.#leaderTimeouts > lateReportTimeouts) this.#predecessor = undefined;
+    if (this.#predecessor !== undefined && this.#isSuspected(this.#predecessor)) {
+      this.#predecessor = undefined;
+      this.#pauseLeftTimeouts = pauseTimeouts;
+    }
+    if (this.#pauseLeftTimeouts > 0) this.#pauseLeftTimeouts -= isSuspected ? 1 : reliefFactor;
   }
 
   /** The voters that find a member slow. */

@@ -111,7 +111,44 @@ for (const seed of seedsOfRun(3, 20))
     });
   });
 
-for (const seed of seedsOfRun(1, 10))
+/** Throttles the present leader under a light load, and returns the elections in that time. */
+async function throttleLeader(cluster: SimulatedCluster, durationMs: number): Promise<number> {
+  const leader = cluster.proposer;
+  const elections = countElections(cluster);
+  const stopClients = repeat(cluster, 200, () => new OpenLoopClients(cluster, [cluster.proposer]).stop());
+  const recover = throttle(cluster, leader);
+  const endMs = cluster.clock.now() + durationMs;
+  await cluster.until(() => elections() > 0 || cluster.clock.now() >= endMs, durationMs + 1000);
+  recover();
+  stopClients();
+  await cluster.pass(500);
+  return elections();
+}
+
+// These seeds give the order of messages that each title describes.
+describe('A sick leader that was replaced', () => {
+  for (const seed of [583567486, 583567491])
+    it(`keeps a slow successor, although it learns only afterwards that it was found slow (seed ${seed})`, async () => {
+      const cluster = await healthyCluster(3, seed);
+      expect(await throttleLeader(cluster, recoveryMs)).to.equal(1);
+      expect(await throttleLeader(cluster, 2 * recoveryMs)).to.equal(0);
+    });
+
+  it('does not depose its successor when a late response says that a peer hears no leader', async () => {
+    const cluster = await healthyCluster(3, 583567488);
+    const sick = cluster.proposer;
+    const clients = new OpenLoopClients(cluster, othersThan(cluster, sick));
+    await cluster.pass(1000);
+    const elections = countElections(cluster);
+    packetLoss.begin(cluster, sick);
+    await cluster.pass(3000);
+    clients.stop();
+    expect(elections()).to.equal(1);
+  });
+});
+
+// Each seed takes three minutes.
+for (const seed of seedsOfRun(1, 3))
   for (const voters of [3, 5]) {
     describe(`One sick member of ${voters} (seed ${seed})`, () => {
       for (const [ailment, leaderElections, cause] of ailments)
@@ -292,22 +329,6 @@ for (const seed of seedsOfRun(1, 10))
     });
 
     describe(`After ${voters} voters have replaced a slow leader (seed ${seed})`, () => {
-      /** Throttles the present leader under a light load, and returns the elections in that time. */
-      async function throttleLeader(cluster: SimulatedCluster, durationMs: number): Promise<number> {
-        const leader = cluster.proposer;
-        const elections = countElections(cluster);
-        const stopClients = repeat(cluster, 200, () =>
-          new OpenLoopClients(cluster, [cluster.proposer]).stop(),
-        );
-        const recover = throttle(cluster, leader);
-        const endMs = cluster.clock.now() + durationMs;
-        await cluster.until(() => elections() > 0 || cluster.clock.now() >= endMs, durationMs + 1000);
-        recover();
-        stopClients();
-        await cluster.pass(500);
-        return elections();
-      }
-
       it('they keep a successor that is slow too for ten minutes', async () => {
         const cluster = await healthyCluster(voters, seed);
         expect(await throttleLeader(cluster, recoveryMs)).to.equal(1);
