@@ -28,19 +28,25 @@ async function identify(member: Endpoints): Promise<Identity> {
   }
 }
 
+/** Returns the cluster id; undefined if no address responds. @throws Refusal if they lead to different clusters */
+export async function checkOneSynod(synod: Endpoints): Promise<string | undefined> {
+  const ids = await clustersAt(synod);
+  if (new Set(ids).size > 1)
+    throw new Refusal('the addresses in --endpoints lead to different clusters; correct them');
+  return ids[0];
+}
+
 /**
  * Checks that the addresses of the source lead to one cluster, which is not the target. Calls fail over between them, so a wrong one could
  * show only during the pause. With itself as the source, Synod would close, and record an id that no etcd has.
  * @throws Refusal
  */
 export async function checkTwoClusters({ etcd, synod }: Clusters): Promise<void> {
-  const [sources, targetIds] = await Promise.all([
+  const [sources, targetId] = await Promise.all([
     Promise.all(etcd.members.map(identify)),
-    clustersAt(synod),
+    checkOneSynod(synod),
   ]);
-  if (new Set(targetIds).size > 1)
-    throw new Refusal('the addresses in --endpoints lead to different clusters; correct them');
-  const own = sources.find(({ clusterId }) => clusterId !== undefined && targetIds.includes(clusterId));
+  const own = sources.find(({ clusterId }) => clusterId !== undefined && clusterId === targetId);
   if (own !== undefined) throw new Refusal(`${own.name}: --from and --endpoints lead to the same cluster`);
   const [first, ...others] = sources.filter(({ clusterId }) => clusterId !== undefined);
   if (first === undefined) return;

@@ -11,6 +11,7 @@ import type { ApplyResponse } from '../../gen/synod/admin/v1/admin.js';
 import type { Auth } from '../state/auth/auth.js';
 import { holdsLeases } from '../state/import/changeover.js';
 import type { FreezeAction } from '../state/import/steps.js';
+import { checkOneSynod } from './addresses.js';
 import { clearAlarm, foreignAlarm, hasAlarm, rejectsWrites } from './alarm.js';
 import { savedSnapshot, saveSnapshot, trySnapshot, type SnapshotContents } from './back-snapshot.js';
 import { compareKeys } from './compare.js';
@@ -111,6 +112,7 @@ export class Return {
    */
   async run(path: string): Promise<Returned | Pick<Returned, 'revision'>> {
     const { etcd, synod } = this.options;
+    await checkOneSynod(synod);
     const found = await this.#state();
     if (found.freeze?.successorClusterId !== undefined)
       return this.#finish(found.freeze.alarmId, found.freeze.successorClusterId, path);
@@ -140,6 +142,7 @@ export class Return {
   /** Opens Synod again. Returns its revision, and the loss that the operator has accepted. @throws MigrationError */
   async abort(): Promise<{ revision: number; loss: string | undefined }> {
     const { synod, acceptsLoss } = this.options;
+    await checkOneSynod(synod);
     const found = await this.#state();
     if (this.standing === 'handed-over') throw new MigrationError('it is too late to abort');
     const { urls = [], loss } = found.freeze?.restored ?? {};
@@ -155,6 +158,7 @@ export class Return {
   /** Times the steps that the command takes within the pause. Changes neither cluster. */
   async rehearse(path: string | undefined): Promise<Rehearsal> {
     const { synod } = this.options;
+    await checkOneSynod(synod);
     const state = await this.#state();
     if (state.freeze !== undefined) {
       const obstacles = [...obstaclesOf(state), 'Synod is already frozen'];

@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { join } from 'node:path';
 import { mock } from 'node:test';
 import { KVService } from '../../gen/etcdserverpb/rpc.js';
 import { ImportServiceService } from '../../gen/synod/admin/v1/admin.js';
@@ -7,6 +8,7 @@ import { KeyValueStateMachine } from '../../src/state/machine.js';
 import { latestVersion } from '../../src/state/versions.js';
 import { failure, put, range } from '../api/etcd/etcd-client.js';
 import { runCommand } from '../system/processes/command.js';
+import { temporaryDirectory } from '../system/processes/temporary-directory.js';
 import { startLocalCluster, type LocalCluster } from '../support/local-cluster.js';
 import { callAt, enableAuth, passwordOf } from '../support/users.js';
 
@@ -83,6 +85,19 @@ describe('the refusals of synod migrate', () => {
         .and.include(addressOf(other));
     } finally {
       await other.close();
+    }
+  });
+
+  it('stop the way back if --endpoints leads to different clusters', async () => {
+    const directory = await temporaryDirectory();
+    const flags = ['--to', '127.0.0.1:1', '--endpoints', `${addressOf(source)},${addressOf(target)}`];
+    try {
+      for (const mode of [['--dry-run'], ['--abort'], ['--snapshot', join(directory.path, 'back.db')]]) {
+        const { exit, stderr } = await runCommand(['migrate-back', ...mode, ...flags]);
+        expect(`${exit} ${stderr}`, mode[0]).to.match(/^3 .*different clusters.*nothing was changed/);
+      }
+    } finally {
+      await directory.remove();
     }
   });
 
