@@ -115,7 +115,7 @@ export class Probes {
    */
   mayHearLeader(id: ReplicaId): boolean {
     const peer = this.#peers.get(id);
-    if (peer === undefined || !peer.answersProbes) return false;
+    if (peer?.answersProbes !== true) return false;
     return peer.hearsLeader || peer.link.answeredSentMs < this.#leaderChangedMs;
   }
 
