@@ -92,8 +92,10 @@ export class Appender {
 
   async #sync(expectedBytes: number): Promise<void> {
     await this.#handle?.datasync();
-    if ((await this.#handle?.stat())?.size !== expectedBytes)
-      throw new Error(`another program has changed the length of ${this.#file.path}`);
+    if ((await this.#handle?.stat())?.size === expectedBytes) return;
+    // The new records would otherwise hide a cut from the check for lost files.
+    this.start.onWritten({ ...this.#file, bytes: expectedBytes });
+    throw new Error(`another program has changed the length of ${this.#file.path}`);
   }
 
   #countDurable({ length }: Buffer): void {

@@ -39,11 +39,12 @@ function frame(timeMs: number, revisions: number[], fields: Partial<Frame> = {},
 describe('the files of an archive', () => {
   let directory: TemporaryDirectory;
   let appender: Appender;
+  let reportedBytes: number;
   const appenderAfter = (afterRevision: number) =>
     new Appender({
       host: realHost,
       names: new FileNames(directory.path, owner, realHost),
-      onWritten: () => undefined,
+      onWritten: ({ bytes }) => (reportedBytes = bytes),
       afterRevision,
       afterBytes: 0,
       ...{ clusterId: 'cluster', incarnation: 'first', chain: 'chain' },
@@ -125,6 +126,14 @@ describe('the files of an archive', () => {
     expect(String(failure)).to.include('another program has changed');
     await appender.append(...frame(2000, [5]));
     expect((await restored({ revision: 5 })).revisions).to.deep.equal([2, 3, 4, 5]);
+  });
+
+  it('stay shorter than their reported size if another program has cut the open one', async () => {
+    const { path } = (await listFiles(directory.path, suffixes.revisions))[0]!;
+    truncateSync(path, readFileSync(path).length - 10);
+    const failure = await appender.append(...frame(2000, [5])).catch((error: unknown) => error);
+    expect(String(failure)).to.include('another program has changed');
+    expect(reportedBytes).to.equal(readFileSync(path).length + 10);
   });
 
   it('have their problems listed oldest first, also if the clock of one replica was set back', async () => {
