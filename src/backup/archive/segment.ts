@@ -38,6 +38,9 @@ export async function readSegment(file: NamedFile, frameLimit = Infinity): Promi
     for await (const { head, end } of recordsIn(file)) {
       if (opening === undefined) {
         const read = Opening.decode(head);
+        // The time of a frame decodes as a format, but only an opening names a cluster.
+        if (read.format !== archiveFormat && read.clusterId === '')
+          throw new Error('its beginning is missing');
         if (read.format !== archiveFormat)
           throw new RangeError(`its format ${read.format} is of a later release`);
         opening = read;

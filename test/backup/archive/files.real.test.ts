@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { copyFileSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { Changes, Frame } from '../../../gen/synod/archive/v1/archive.js';
+import { Changes, Frame, Opening } from '../../../gen/synod/archive/v1/archive.js';
 import { exitCodes } from '../../../src/cli/errors.js';
 import { saveAsEtcd } from '../../../src/etcd-data/save.js';
 import { realClock } from '../../../src/nodejs/clock.js';
@@ -134,6 +134,16 @@ describe('the files of an archive', () => {
     const failure = await appender.append(...frame(2000, [5])).catch((error: unknown) => error);
     expect(String(failure)).to.include('another program has changed');
     expect(reportedBytes).to.equal(readFileSync(path).length + 10);
+  });
+
+  it('are not taken for those of a later release if another program has emptied the open one', async () => {
+    const { path } = (await listFiles(directory.path, suffixes.revisions))[0]!;
+    truncateSync(path, 0);
+    await appender.append(...frame(2000, [5])).catch(() => undefined);
+    expect((await Archive.open(directory.path)).problems.join()).to.include('its beginning is missing');
+    const later = { ...Opening.decode(Buffer.of()), format: 2, clusterId: 'cluster' };
+    writeFileSync(path, encodeRecord(Opening.encode(later).finish()));
+    expect((await Archive.open(directory.path)).problems.join()).to.include('format 2 is of a later release');
   });
 
   it('have their problems listed oldest first, also if the clock of one replica was set back', async () => {
