@@ -9,6 +9,7 @@ import type { ReadableFile } from '../etcd-data/bolt-reader.js';
 import { readable, withFile, writeVerified } from '../etcd-data/file.js';
 import { readBack } from '../etcd-data/save.js';
 import { streamCall } from '../rpc/channel.js';
+import { describeSystemError } from '../runtime/errors.js';
 import type { OpenFile } from '../runtime/files.js';
 import type { Auth } from '../state/auth/auth.js';
 import { MigrationError, type Endpoints } from './endpoints.js';
@@ -67,6 +68,15 @@ export function saveSnapshot(synod: Endpoints, path: string, alarmId: string): P
 
 /** Does the work of a save, into a file without a name. It has no alarm, so it must never be restored. */
 export async function trySnapshot(synod: Endpoints, parent: string): Promise<SnapshotContents> {
+  try {
+    return await saveWithoutName(synod, parent);
+  } catch (error) {
+    if (!(error instanceof Error && 'syscall' in error)) throw error;
+    throw new MigrationError(`cannot save a snapshot in ${parent}: ${describeSystemError(error)}`);
+  }
+}
+
+async function saveWithoutName(synod: Endpoints, parent: string): Promise<SnapshotContents> {
   const directory = await mkdtemp(join(parent, 'synod-migrate-'));
   const handle = await open(join(directory, 'snapshot'), 'ax+', 0o600).finally(() =>
     rm(directory, { recursive: true }),

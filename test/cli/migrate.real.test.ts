@@ -101,6 +101,28 @@ describe('the refusals of synod migrate', () => {
     }
   });
 
+  it('name the directory in which the way back cannot save its snapshot', async () => {
+    const directory = await temporaryDirectory();
+    const missing = join(directory.path, 'missing');
+    const flags = [
+      '--to',
+      '127.0.0.1:1',
+      '--endpoints',
+      addressOf(source),
+      '--snapshot',
+      join(missing, 'back.db'),
+    ];
+    try {
+      for (const mode of [['--dry-run'], []]) {
+        const { exit, stderr } = await runCommand(['migrate-back', ...mode, ...flags]);
+        expect(exit).to.equal(3);
+        expect(stderr).to.include(`cannot save a snapshot in ${missing}: no such file or directory`);
+      }
+    } finally {
+      await directory.remove();
+    }
+  });
+
   it('keep the new steps out of the log before state version 16', async () => {
     const version = { ...latestVersion, hasChangeovers: false };
     const held = mock.getter(KeyValueStateMachine.prototype, 'version', () => version).mock;
