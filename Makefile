@@ -6,7 +6,7 @@ SHELL := /bin/sh
 .DELETE_ON_ERROR:
 .DEFAULT_GOAL := build
 BIN := node_modules/.bin
-TSC := node node_modules/@typescript/native/bin/tsc
+TSC := node node_modules/typescript/bin/tsc
 GRPCURL := github.com/fullstorydev/grpcurl/cmd/grpcurl@v1.9.4
 PIP_INSTALL := pip install --quiet --disable-pip-version-check --no-compile -r
 
@@ -19,7 +19,7 @@ TEST ?=
 FILES =
 # The parts that `make test-all` runs, for instance PART=shards.
 PART ?= all
-# The rows that `make test-machines` runs, for instance ROWS='node-24.0.0 busybox', and the checkout that it copies in place of this one.
+# The rows that `make test-machines` runs, for instance ROWS='node-26.0.0 busybox', and the checkout that it copies in place of this one.
 ROWS =
 SOURCE =
 # `make mutants` runs only the mutants in these folders, for instance FOLDERS='src/state src/api'.
@@ -87,10 +87,9 @@ help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 .PHONY: check-node dependencies
-# The tests cannot run on an unsupported Node.js. Other targets only warn of it.
 check-node:
 	@command -v node > /dev/null || { echo 'Synod needs Node.js with npm, and PATH has no node.' >&2; exit 1; }
-	@node scripts/check-node.cjs $(if $(filter test%,$(MAKECMDGOALS)),--required)
+	@node scripts/check-node.cjs
 
 dependencies: check-node
 	@node scripts/install.js

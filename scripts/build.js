@@ -14,8 +14,7 @@ const { values: flags } = parseArgs({
   options: { tests: { type: 'boolean' }, incremental: { type: 'boolean' } },
 });
 
-/** TypeScript 7 compiles ten times as fast as version 6, which is installed because dependency-cruiser and tests need its API. */
-const compiler = 'node_modules/@typescript/native/bin/tsc';
+const compiler = 'node_modules/typescript/bin/tsc';
 const node = (...words) => run(process.execPath, words);
 const remove = (...paths) => Promise.all(paths.map((path) => rm(path, { recursive: true, force: true })));
 

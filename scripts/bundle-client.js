@@ -11,6 +11,8 @@ const library = `${entryPoints}/client`;
 const standalone = 'build/synod-client';
 /** Applications can update this library on their own. The client uses too little of any other to install it. */
 const grpc = '@grpc/grpc-js';
+/** The client runs inside applications, which must not have to change their Node.js to update it. */
+const oldestNode = '20.19';
 
 async function writeCode() {
   const { metafile } = await build({
@@ -19,6 +21,7 @@ async function writeCode() {
     bundle: true,
     format: 'cjs',
     platform: 'node',
+    target: `node${oldestNode}`,
     external: [grpc],
     metafile: true,
   });
@@ -55,7 +58,7 @@ async function writeRoot() {
 }
 
 async function writeStandalone() {
-  const { version, license, engines, dependencies } = await manifestOf('.');
+  const { version, license, dependencies } = await manifestOf('.');
   const types = './index.d.cts';
   const main = './index.cjs';
   const manifest = {
@@ -64,7 +67,7 @@ async function writeStandalone() {
     description: 'A client for Synod and etcd, with failover, locks, elections and mirrors.',
     license,
     type: 'commonjs',
-    engines,
+    engines: { node: `>=${oldestNode}` },
     main,
     types,
     exports: { '.': { types, default: main }, './package.json': './package.json' },

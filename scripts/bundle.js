@@ -10,10 +10,7 @@ const entry = process.argv[2];
 const outdir = dirname(entry);
 const outfile = entry.replace(/\.js$/, '.bundle.cjs');
 /** The libraries that every start of a replica loads. */
-const atStart = ['@bufbuild/protobuf', '@grpc/grpc-js', 'commander', 'crc-32', 'pino', 'sorted-btree', 'zod'];
-/** The bundle would `require` these ES modules, which prints a warning on Node.js 22.12, and fails on earlier versions. */
-const onlyEsm = ['@peculiar/asn1-schema', '@peculiar/asn1-x509'];
-const bundled = [...atStart, ...onlyEsm];
+const bundled = ['@bufbuild/protobuf', '@grpc/grpc-js', 'commander', 'crc-32', 'pino', 'sorted-btree', 'zod'];
 const { dependencies } = await manifestOf('.');
 
 /**

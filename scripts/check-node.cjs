@@ -1,18 +1,7 @@
-// Names the supported versions of Node.js if this is none of them. The syntax is old, so that every version can print that.
-// Some commands work on other versions, so the script fails only with --required, or if Synod could not even load.
-var major = Number(process.versions.node.split('.')[0]);
-var minor = Number(process.versions.node.split('.')[1]);
-var isSupported = (major === 20 && minor >= 19) || (major === 22 && minor >= 12) || major > 22;
+// Fails on a version of Node.js that is too old. The syntax is old too, so that every version can print the reason.
+var needed = require('../package.json').engines.node.replace('>=', '');
 
-module.exports = { isSupported: isSupported };
-
-if (require.main === module && !isSupported) {
-  var canLoad = typeof require('zlib').crc32 === 'function';
-  var continues = canLoad && process.argv[2] !== '--required';
-  console.error(
-    'Synod needs Node.js 22.12 or later, or 20.19 or a later 20.x, and this is ' +
-      process.versions.node +
-      (continues ? ', so some commands will fail.' : '.'),
-  );
-  process.exitCode = continues ? 0 : 1;
+if (parseInt(process.versions.node, 10) < Number(needed)) {
+  console.error('Synod needs Node.js ' + needed + ' or later, and this is ' + process.versions.node + '.');
+  process.exitCode = 1;
 }

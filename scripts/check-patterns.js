@@ -1,7 +1,8 @@
 // Fails if a regular expression in src/ can take more than linear time, because one long key or header would then block a replica.
 import { readdirSync, readFileSync } from 'node:fs';
 import { check } from 'recheck';
-import ts from 'typescript';
+import * as ts from 'typescript/ast';
+import { API } from 'typescript/sync';
 
 const isConstruction = (node) =>
   (ts.isNewExpression(node) || ts.isCallExpression(node)) && node.expression.text === 'RegExp';
@@ -10,7 +11,7 @@ function patternsIn(file) {
   const patterns = [];
   const visit = (node) => {
     if (ts.isRegularExpressionLiteral(node) || isConstruction(node)) patterns.push(node);
-    ts.forEachChild(node, visit);
+    node.forEachChild(visit);
   };
   visit(file);
   return patterns;
@@ -29,10 +30,12 @@ async function problemOf(node) {
   return `takes ${result.complexity.summary} time for ${result.attack.pattern}`;
 }
 
+using compiler = new API();
 for (const name of readdirSync('src', { recursive: true })) {
   if (!/\.tsx?$/.test(name)) continue;
   const path = `src/${name}`;
-  const file = ts.createSourceFile(path, readFileSync(path, 'utf8'), ts.ScriptTarget.Latest);
+  using parsed = compiler.createSourceFile(path, readFileSync(path, 'utf8'));
+  const file = parsed.sourceFile;
   for (const node of patternsIn(file)) {
     const problem = await problemOf(node);
     if (problem === undefined) continue;

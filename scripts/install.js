@@ -1,7 +1,6 @@
 // Runs `npm ci` unless node_modules/ has all that package-lock.json lists for this machine. A timestamp would not show that npm has left
 // packages out, as it does under NODE_ENV=production and when the download of a native binary fails.
 import { existsSync, rmSync } from 'node:fs';
-import { isSupported } from './check-node.cjs';
 import { readJson, run, updateCheckout } from './checkout.js';
 import { exactInstallFlags, reviewNpmLog } from './npm-ci.js';
 
@@ -18,8 +17,6 @@ const machine = { os: process.platform, cpu: process.arch, libc: libcOfProcess()
 
 function isNeeded(entry) {
   if (!entry.optional) return true;
-  // npm leaves out an optional package that does not support this Node.js.
-  if (entry.engines !== undefined && !isSupported) return false;
   return Object.entries(machine).every(([property, value]) => entry[property]?.includes(value) ?? true);
 }
 
@@ -46,12 +43,8 @@ function rejectDamage(log) {
 async function install() {
   console.error('installing the npm packages');
   rmSync(installedPath, { force: true });
-  // Variables in place of flags, because older versions of npm do not know these settings.
-  const settings = Object.entries(machine).map(([property, value]) => [`npm_config_${property}`, value]);
-  // npm itself prints a warning on some versions of Node.js.
-  const variables = { ...Object.fromEntries(settings), NODE_NO_WARNINGS: '1' };
-  await run('npm', ['ci', '--include=dev', '--bin-links', ...exactInstallFlags], {
-    variables,
+  const platform = Object.entries(machine).map(([property, value]) => `--${property}=${value}`);
+  await run('npm', ['ci', '--include=dev', '--bin-links', ...platform, ...exactInstallFlags], {
     onLog: rejectDamage,
   });
   const [missing] = missingPackages();

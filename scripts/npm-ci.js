@@ -16,8 +16,7 @@ export const exactInstallFlags = [
 
 /** Prints the standard error of `npm ci`. Returns a problem if npm has only warned of a file that it could not write, as on a full disk. */
 export function reviewNpmLog(log) {
-  // Two tools of `make lint` do not support every Node.js, and the warnings about them would only confuse.
-  const lines = log.split('\n').filter((line) => line !== '' && !line.includes('EBADENGINE'));
+  const lines = log.split('\n').filter((line) => line !== '');
   const isUnpackError = (line) => line.includes('TAR_ENTRY_ERROR');
   for (const line of lines) if (!isUnpackError(line)) console.error(line);
   // As root of a user namespace, npm 9 cannot set the owners of files, but writes them whole.

@@ -82,7 +82,6 @@ async function saveFrom(
   const { path, credentials = {}, timeoutMs, signal, onProgress } = options;
   // Another replica would have to start again, so a short silence must not end the transfer.
   const channel = openClientChannel(parseAddress(endpoint), credentials, [], openQuietChannel);
-  // Within `AbortSignal.any`, Node.js 20 can garbage collect an `AbortSignal.timeout`, which then never fires.
   const timeout = new AbortController();
   const startTimer = (): Timer => realClock.timer(timeoutMs, () => timeout.abort());
   const expired = AbortSignal.any([signal, timeout.signal]);

@@ -2,7 +2,7 @@ import { logVerbosity, setLogVerbosity } from '@grpc/grpc-js';
 import { ignoreStraySignals } from '../nodejs/process-defaults.js';
 import { describeSystemError, hasCode, Interruption } from '../runtime/errors.js';
 import { printable } from '../runtime/printable.js';
-import { exitCodes, interruptedExitCode, toCommandFailure, type ExitCode } from './errors.js';
+import { exitCodes, interruptedExitCode, toCommandFailure, wrongUsage, type ExitCode } from './errors.js';
 import { wrap } from './layout.js';
 import { hasJsonFlag, report } from './parser.js';
 import { StandardOutput } from './standard-output.js';
@@ -105,8 +105,14 @@ export async function runProcess(
     void exit(report(toCommandFailure(error), hasJsonFlag(commandLine), terminal));
   process.on('uncaughtException', fail);
   process.on('unhandledRejection', fail);
-  await exit(await run(commandLine, terminal));
+  const { node } = process.versions;
+  if (Number.parseInt(node, 10) < oldestNodeLine)
+    fail(wrongUsage(`Synod needs Node.js ${oldestNodeLine} or later, and this is ${node}`));
+  else await exit(await run(commandLine, terminal));
 }
+
+/** npm only warns of the `engines` in package.json. */
+const oldestNodeLine = 26;
 
 /** Time for the reader of errors, and after a signal also for that of results, to take the last output. */
 const flushLimitMs = 300;

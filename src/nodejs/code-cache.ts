@@ -5,7 +5,7 @@ import { Script } from 'node:vm';
 import { crc32 } from 'node:zlib';
 import { setV8Flag } from './v8-flags.js';
 
-// Node.js 20 caches no compiled code, and compiling a bundle takes a third of a start. A bundle is a script in ASCII whose value is a `Program`.
+// Compiling a bundle takes a third of a start, and the cache of Node.js needs a writable folder. A bundle is a script in ASCII whose value is a `Program`.
 
 type Program = (require: NodeJS.Require, module: { exports?: unknown }, bundleUrl: string) => void;
 

@@ -2,8 +2,6 @@ import { getSystemErrorMap } from 'node:util';
 
 export function errorMessage(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
-  if (hasCode(error, 'ERR_REQUIRE_ESM'))
-    return `Node.js ${process.versions.node} is not supported; use 22.12 or later, or 20.19 or a later 20.x`;
   return isOverQuota(error) ? error.message.replace(/^[^,]*/, 'EDQUOT: disk quota exceeded') : error.message;
 }
 

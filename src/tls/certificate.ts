@@ -110,7 +110,7 @@ export function issueCertificate(
   });
   return {
     certificate: pem(Buffer.from(AsnConvert.serialize(certificate))),
-    key: key.privateKey.export({ type: 'pkcs8', format: 'pem' }).toString(),
+    key: key.privateKey.export({ type: 'pkcs8', format: 'pem' }),
   };
 }
 

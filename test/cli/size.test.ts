@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { formatSize, parseSize } from '../../src/cli/format.js';
 
 describe('Sizes on the command line', () => {
@@ -30,8 +30,8 @@ describe('Sizes on the command line', () => {
     expect(sizes.map(formatSize).join()).to.equal('0B,1B,1023B,1KiB,1.5KiB,64KiB,1MiB,16MiB,1GiB');
   });
 
-  it('are printed with an error of at most a twentieth of the unit', () => {
-    fc.assert(
+  it('are printed with an error of at most a twentieth of the unit', async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 1024, max: 2 ** 40 }), (sizeBytes) => {
         const printed = formatSize(sizeBytes);
         const unitBytes = parseSize(`1${printed.replace(/^[\d.]+/, '')}`);

@@ -2,9 +2,9 @@ import { expect } from 'chai';
 import { formatTime, parseTime } from '../../src/cli/archive/time.js';
 
 describe('the time of a restore', () => {
-  const zone = process.env.TZ;
-  before(() => (process.env.TZ = 'Europe/Berlin'));
-  after(() => (zone === undefined ? delete process.env.TZ : (process.env.TZ = zone)));
+  const zone = process.env['TZ'];
+  before(() => (process.env['TZ'] = 'Europe/Berlin'));
+  after(() => (zone === undefined ? delete process.env['TZ'] : (process.env['TZ'] = zone)));
   const nowMs = Date.parse('2026-12-30T20:00:00Z');
 
   it('is read as people type it', () => {

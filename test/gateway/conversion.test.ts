@@ -1,6 +1,6 @@
 import { fromBinary, fromJson, toBinary, toJson } from '@bufbuild/protobuf';
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { readFileSync } from 'node:fs';
 import { routesOf } from '../../src/api/etcd/http-routes.js';
 import { ObjectSplitter, requestFromJson } from '../../src/gateway/json-requests.js';
@@ -22,12 +22,12 @@ describe('the JSON gateway', () => {
     ]);
   });
 
-  it('finds the objects of a body, however it is cut', () => {
+  it('finds the objects of a body, however it is cut', async () => {
     const tricky = fc.string({ unit: fc.constantFrom('"', '\\', '{', '}', 'ü') });
     const objects = fc.array(
       fc.dictionary(tricky, fc.oneof(tricky, fc.jsonValue())).map((one) => JSON.stringify(one)),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(
         objects,
         fc.constantFrom('', ' \r\n'),
@@ -43,11 +43,11 @@ describe('the JSON gateway', () => {
     );
   });
 
-  it('reads bare numbers of 64 bits exactly, also after a long string with escapes', () => {
+  it('reads bare numbers of 64 bits exactly, also after a long string with escapes', async () => {
     const { input } = routes.get('/v3/kv/put')!;
     const read = (json: string) =>
       toJson(input, fromBinary(input, requestFromJson(input, Buffer.from(json))));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.bigInt(-(2n ** 63n), 2n ** 63n - 1n).filter(Boolean), (lease) => {
         expect(read(`{"x":"\\" ${lease}","lease": ${lease}}`)).to.deep.equal({ lease: String(lease) });
       }),

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { ConnectionError } from '../../src/grpc-server/frames.js';
 import { encodeFields, HeaderDecoder, type HeaderField } from '../../src/grpc-server/hpack.js';
 import { thrown } from '../support/rejection.js';
@@ -63,13 +63,13 @@ describe('header compression', () => {
     ]);
   });
 
-  it('decodes what any encoder produces, on one connection', () => {
+  it('decodes what any encoder produces, on one connection', async () => {
     const text = fc.string({
       unit: fc.integer({ min: 0, max: 255 }).map((code) => String.fromCharCode(code)),
     });
     const name = fc.oneof(fc.constantFrom('grpc-timeout', ':path', 'x'), text);
     const field = fc.record({ name, value: text });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.array(fc.tuple(field, fc.nat())), { maxLength: 20 }), (blocks) => {
         const [encoder, decoder] = [new FieldEncoder(), new HeaderDecoder()];
         for (const fields of blocks) {

@@ -7,7 +7,7 @@ import * as http2 from 'node:http2';
 import { connect, createServer, type Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { MetadataEntry, ServerCall } from '../../src/grpc-server/call.js';
 import { FrameReader } from '../../src/grpc-server/frame-reader.js';
 import { defaultWindowBytes, frameType, maxPayloadBytes } from '../../src/grpc-server/frames.js';
@@ -156,7 +156,7 @@ async function forPlans(
   const address = listener.address();
   const port = typeof address === 'object' && address !== null ? address.port : expect.fail();
   let near: Socket | undefined;
-  const property = fc.asyncProperty(plans, async (plan) => {
+  const property = fc.property(plans, async (plan) => {
     near = connect({ port, host: '127.0.0.1', noDelay: true });
     const far = await new Promise<Socket>((resolve) => listener.once('connection', resolve));
     await run(plan, inChunks(near, role, plan.chunkBytes), far);
@@ -241,7 +241,7 @@ async function callNode(
   const chunks: Buffer[] = [];
   // The direct client never ends its side of a stream.
   let missingBytes = Buffer.concat(framed(call.requests)).length;
-  server.on('stream', (stream, headers) => {
+  server.on('stream', (stream: http2.ServerHttp2Stream, headers: http2.IncomingHttpHeaders) => {
     if (headers[':path'] !== path) return;
     stream.respond({ 'content-type': 'application/grpc' }, { waitForTrailers: true });
     for (const response of framed(call.responses)) stream.write(response);

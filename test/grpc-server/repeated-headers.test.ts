@@ -1,6 +1,6 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { frameFlag, frameType } from '../../src/grpc-server/frames.js';
 import { encodeFields, type HeaderField } from '../../src/grpc-server/hpack.js';
 import { GrpcServer } from '../../src/grpc-server/server.js';
@@ -81,7 +81,7 @@ describe('the gRPC server, which remembers the headers of earlier requests,', ()
 
   it('responds to each request as if it were the first of its connection', async () => {
     const requests = fc.array(request, { minLength: 1, maxLength: 30, size: 'max' });
-    const property = fc.asyncProperty(requests, async (requests) => {
+    const property = fc.property(requests, async (requests) => {
       const [client, encoder] = [new FrameClient(server), new FieldEncoder()];
       client.send(frame(frameType.windowUpdate, 0, 0, uint32(2 ** 30)));
       let id = -1;

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Authors, Batch } from '../../gen/synod/log/v1/batch.js';
 import { callerNamed, decodeAuthors, encodeAuthors } from '../../src/replicated-log/authors-wire.js';
 import { checkBatchSize } from '../../src/replicated-log/batch-check.js';
@@ -13,10 +13,10 @@ const registry = { me: replicaId(1), incarnation: incarnationOf(1), bootCounter:
 const command = Buffer.from('command');
 
 describe('the authors of a batch', () => {
-  it('arrive with each command, also through generated code', () => {
+  it('arrive with each command, also through generated code', async () => {
     const names = fc.string({ unit: 'grapheme', maxLength: 200 });
     const callers = fc.array(fc.option(fc.tuple(names, names), { nil: undefined }), { minLength: 1 });
-    fc.assert(
+    await fc.assert(
       fc.property(callers, fc.integer({ min: 0, max: 2 ** 45 }), (pairs, timeMs) => {
         const once = pairs.map((pair) => pair && callerNamed(...pair));
         const named = [...once, ...once];

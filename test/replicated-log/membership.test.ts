@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { incarnation, replicaId } from '../../src/replicated-log/ids.js';
 import { memberCommandProblem, membershipProblem } from '../../src/replicated-log/membership-check.js';
 import {
@@ -209,9 +209,9 @@ function applyAll(
 describe('random commands', () => {
   const logs = fc.array(memberCommands, { minLength: 60, maxLength: 100 });
 
-  it('lead to each result, and to several changes', () => {
+  it('lead to each result, and to several changes', async () => {
     const outcomes = new Set<string>();
-    for (const log of fc.sample(logs, { numRuns: 300, seed: 1 }))
+    for (const log of await fc.sample(logs, { numRuns: 300, seed: 1 }))
       applyAll(log, ({ membership }, _, result) => {
         outcomes.add(result.kind === 'members-refused' ? result.refusal : result.kind);
         outcomes.add(`epoch ${latestEpoch(membership).number}`);
@@ -223,8 +223,8 @@ describe('random commands', () => {
     ]);
   });
 
-  it('never change the voters of a slot that can be open, and use no id for two directories', () => {
-    fc.assert(
+  it('never change the voters of a slot that can be open, and use no id for two directories', async () => {
+    await fc.assert(
       fc.property(logs, (log) => {
         /** The voters of each slot when they became known. */
         const votersOf = Array<string>(10).fill('1,2');

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { incarnation, replicaId } from '../../src/replicated-log/ids.js';
 import {
   mergeLogPosition,
@@ -275,8 +275,8 @@ describe('PeerRegistry', () => {
       }
     });
 
-    it('merges reports of one start in any order', () => {
-      fc.assert(
+    it('merges reports of one start in any order', async () => {
+      await fc.assert(
         fc.property(fc.array(fc.nat({ max: 50 }), { minLength: 1 }), (lsns) => {
           const known = lsns.reduce((before, lsn) => mergeLogPosition(before, 1, lsn), unknownLogPosition);
           expect(known).to.deep.equal(log(1, Math.max(...lsns), 0));

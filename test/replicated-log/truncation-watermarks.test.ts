@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   TruncationWatermarks,
   type TruncationWatermark,
@@ -71,7 +71,7 @@ describe('TruncationWatermarks', () => {
     expect(mins).to.deep.equal([0, 0, 4]);
   });
 
-  it('does not depend on the order or the repetition of reports', () => {
+  it('does not depend on the order or the repetition of reports', async () => {
     const reports: fc.Arbitrary<TruncationWatermark[]> = fc.array(
       fc
         .tuple(fc.constantFrom(1, 2, 3, 7), fc.option(fc.nat(50), { nil: undefined }))
@@ -88,7 +88,7 @@ describe('TruncationWatermarks', () => {
       });
       return nextOf.sort((left, right) => left - right)[0]!;
     };
-    fc.assert(
+    await fc.assert(
       fc.property(reports, reports, (first, second) => {
         const map = new TruncationWatermarks(members);
         let last = map.min();

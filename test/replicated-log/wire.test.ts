@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Batch as BatchMessage } from '../../gen/synod/log/v1/batch.js';
 import { Header as HeaderMessage } from '../../gen/synod/peer/v1/header.js';
 import { sameIdentity, type Batch } from '../../src/replicated-log/batch.js';
@@ -46,8 +46,8 @@ const headers: fc.Arbitrary<Header> = fc.record({
 const plain = (batch: Batch) => ({ ...batch, commands: batch.commands.map((command) => [...command]) });
 
 describe('a batch on the wire', () => {
-  it('survives encoding and decoding', () => {
-    fc.assert(
+  it('survives encoding and decoding', async () => {
+    await fc.assert(
       fc.property(batches, (batch) => {
         expect(plain(decodeBatch(encodeBatch(batch)))).to.deep.equal(plain(batch));
       }),
@@ -60,8 +60,8 @@ describe('a batch on the wire', () => {
     expect(Buffer.from(decodeBatch(encodeBatch(batch)).commands[0]!).toString()).to.equal('345');
   });
 
-  it('has the bytes of the generated code', () => {
-    fc.assert(
+  it('has the bytes of the generated code', async () => {
+    await fc.assert(
       fc.property(batches, (batch) => {
         const commands = batch.commands.map((command) => Buffer.from(command));
         const generated = BatchMessage.encode({ ...batch, commands, authors: undefined }).finish();
@@ -93,8 +93,8 @@ describe('a batch on the wire', () => {
     thrown(() => decodeBatch(Buffer.from([0x22, 0xff])), Error);
   });
 
-  it('has the identity of another batch only if origin, incarnation and number are equal', () => {
-    fc.assert(
+  it('has the identity of another batch only if origin, incarnation and number are equal', async () => {
+    await fc.assert(
       fc.property(batches, batches, (left, right) => {
         expect(sameIdentity(left, { ...right, ...pickIdentity(left) })).to.equal(true);
         expect(sameIdentity(left, { ...left, number: left.number === 0 ? 1 : 0 })).to.equal(false);
@@ -110,8 +110,8 @@ describe('a batch on the wire', () => {
 const pickIdentity = ({ origin, incarnation, number }: Batch) => ({ origin, incarnation, number });
 
 describe('a header on the wire', () => {
-  it('survives encoding and decoding', () => {
-    fc.assert(
+  it('survives encoding and decoding', async () => {
+    await fc.assert(
       fc.property(headers, (header) => {
         const bytes = HeaderMessage.encode(headerToWire(header)).finish();
         expect(headerFromWire(HeaderMessage.decode(bytes))).to.deep.equal(header);

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { formatAddress, isLoopback, parseAddress, type Address } from '../../src/rpc/address.js';
 import { onPlatform } from '../support/platform.js';
 import { thrown } from '../support/rejection.js';
@@ -28,8 +28,8 @@ describe('an address', () => {
     }
   });
 
-  it('survives formatting and parsing', () => {
-    fc.assert(
+  it('survives formatting and parsing', async () => {
+    await fc.assert(
       fc.property(addresses, (address) => {
         expect(parseAddress(formatAddress(address))).to.deep.equal(address);
       }),

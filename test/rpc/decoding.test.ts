@@ -1,6 +1,6 @@
 import type { MethodDefinition } from '@grpc/grpc-js';
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { KVServiceService, PutRequest } from '../../gen/synod/kv/v1/kv.js';
 import { PaxosPeerServiceService } from '../../gen/synod/paxos/v1/paxos.js';
 import { requestDecoder } from '../../src/rpc/decoding.js';
@@ -27,8 +27,8 @@ const putRequest = (key: string, value: string): PutRequest => ({ key, value, se
 const encoded = (request: PutRequest): Buffer => Buffer.from(PutRequest.encode(request).finish());
 
 describe('strict decoding', () => {
-  it('accepts every valid request', () => {
-    fc.assert(
+  it('accepts every valid request', async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: 'binary' }), fc.string({ unit: 'binary' }), (key, value) => {
         fc.pre(key.isWellFormed() && value.isWellFormed());
         const request = putRequest(key, value);
@@ -76,8 +76,8 @@ describe('strict decoding', () => {
     expect(decodeAccept(tooLarge)).to.have.property('ok', false);
   });
 
-  it('never throws for random bytes', () => {
-    fc.assert(
+  it('never throws for random bytes', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
         const decoded = decodeAccept(bytes);
         expect(decoded.ok ? typeof decoded.message : typeof decoded.problem).to.be.oneOf([

@@ -1,6 +1,6 @@
 import { Metadata, status, type ServiceError } from '@grpc/grpc-js';
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { ErrorInfo } from '../../gen/google/rpc/error_details.js';
 import { Status } from '../../gen/google/rpc/status.js';
 import { statusFields } from '../../src/grpc-server/metadata.js';
@@ -68,7 +68,7 @@ const partsOf = ({ code, reason, message, retryAfterMs, leader }: CallError) => 
 });
 
 describe('an error on the wire', () => {
-  it('keeps code, reason and trailers', () => {
+  it('keeps code, reason and trailers', async () => {
     const details = fc.record({
       code: fc.constantFrom(...codes),
       reason: fc.constantFrom(...reasons),
@@ -76,7 +76,7 @@ describe('an error on the wire', () => {
       retryAfterMs: fc.option(fc.nat(), { nil: undefined }),
       leader: fc.option(fc.constantFrom('127.0.0.1:8001', '[::1]:8001'), { nil: undefined }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(details, ({ retryAfterMs, leader, ...rest }) => {
         const error = new CallError({
           ...rest,

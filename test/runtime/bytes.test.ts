@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { beginningOf, copyOf, readBinaryString, writeBinaryString } from '../../src/runtime/bytes.js';
 
 /** Returns the growth of the heap for each of 200 strings that stay in use. */
@@ -14,10 +14,10 @@ function retainedBytes(make: (index: number) => string): number {
 }
 
 describe('A copy of a string', () => {
-  it('has the same code units, also those of a lone surrogate', () => {
+  it('has the same code units, also those of a lone surrogate', async () => {
     const unit = fc.oneof(fc.integer({ min: 0, max: 0x100 }), fc.integer({ min: 0xd7ff, max: 0xffff }));
     const texts = fc.array(unit, { maxLength: 40 }).map((units) => String.fromCharCode(...units));
-    fc.assert(
+    await fc.assert(
       fc.property(texts, fc.nat(40), (text, length) => {
         expect(copyOf(text)).to.equal(text);
         expect(beginningOf(text, length)).to.equal(text.slice(0, length));
@@ -37,8 +37,8 @@ describe('A copy of a string', () => {
 });
 
 describe('A binary string', () => {
-  it('is written and read at any offset', () => {
-    fc.assert(
+  it('is written and read at any offset', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 100, size: 'max' }), fc.nat(9), (bytes, offset) => {
         const text = String.fromCharCode(...bytes);
         const target = Buffer.alloc(offset + bytes.length + 1);

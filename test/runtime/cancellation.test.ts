@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Cancellation, type CancelSignal } from '../../src/runtime/cancellation.js';
 
 type Step = { readonly kind: 'add' | 'remove'; readonly listener: number } | { readonly kind: 'abort' };
@@ -31,8 +31,8 @@ function calls(signal: CancelSignal, abort: () => void, run: readonly Step[]): r
 }
 
 describe('Cancellation', () => {
-  it('calls the same listeners as an AbortSignal, in the same order', () => {
-    fc.assert(
+  it('calls the same listeners as an AbortSignal, in the same order', async () => {
+    await fc.assert(
       fc.property(steps, (run) => {
         const cancellation = new Cancellation();
         const reference = new AbortController();

@@ -1,11 +1,11 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { InFlightMap } from '../../src/runtime/in-flight-map.js';
 
 describe('InFlightMap', () => {
-  it('has the entries of a Map, in the same order', () => {
+  it('has the entries of a Map, in the same order', async () => {
     const steps = fc.array(fc.tuple(fc.nat(4), fc.boolean()), { minLength: 200 });
-    fc.assert(
+    await fc.assert(
       fc.property(steps, (changes) => {
         const [map, model] = [new InFlightMap<number, number>(), new Map<number, number>()];
         changes.forEach(([key, isSet], value) => {

@@ -1,10 +1,10 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { JsonError, parseJson } from '../../src/runtime/json-parser.js';
 
 describe('parseJson', () => {
-  it('returns the value that JSON.parse returns', () => {
-    fc.assert(
+  it('returns the value that JSON.parse returns', async () => {
+    await fc.assert(
       fc.property(fc.jsonValue(), fc.nat(2), (value, indent) => {
         const text = JSON.stringify(value, undefined, indent);
         expect(parseJson(text).value).to.deep.equal(JSON.parse(text));

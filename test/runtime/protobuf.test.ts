@@ -1,6 +1,6 @@
 import { BinaryWriter, WireType } from '@bufbuild/protobuf/wire';
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Reader, Writer } from '../../src/runtime/protobuf.js';
 
 const numbers = fc.oneof(
@@ -67,9 +67,9 @@ describe('a protobuf Writer', () => {
   const encode = Writer.encoder(write);
   const one: Field[] = [{ tag: 1, kind: 'message', value: [{ tag: 2, kind: 'text', value: 'é' }] }];
 
-  it('produces the bytes and the size of the library', () => {
+  it('produces the bytes and the size of the library', async () => {
     const sizeOf = Writer.sizer(write);
-    fc.assert(
+    await fc.assert(
       fc.property(messages, (fields) => {
         const expected = encodeByLibrary(fields);
         expect(encode(fields).toString('hex')).to.equal(expected.toString('hex'));
@@ -104,8 +104,8 @@ describe('a protobuf Reader', () => {
   };
   const number = (reader: Reader): number => reader.number(1);
 
-  it('reads the numbers of the library', () => {
-    fc.assert(
+  it('reads the numbers of the library', async () => {
+    await fc.assert(
       fc.property(numbers, (value) => {
         const hex = Buffer.from(new BinaryWriter().uint64(value).finish()).toString('hex');
         expect(read(`08${hex}`, number)).to.equal(value);

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { realRandom } from '../../src/nodejs/random.js';
 import { seededRandom, type Random } from '../../src/runtime/random.js';
 
@@ -16,8 +16,8 @@ const seeds = fc.integer({ min: -(2 ** 31), max: 2 ** 31 - 1 });
 
 for (const [name, sourceOf] of sources) {
   describe(name, () => {
-    it('returns integers from 0 to below the bound', () => {
-      fc.assert(
+    it('returns integers from 0 to below the bound', async () => {
+      await fc.assert(
         fc.property(seeds, fc.integer({ min: 1, max: 2 ** 31 }), (seed, bound) => {
           const value = sourceOf(seed).below(bound);
           return Number.isInteger(value) && value >= 0 && value < bound;
@@ -39,8 +39,8 @@ for (const [name, sourceOf] of sources) {
       expect(drawn.every((value) => value < 5)).to.equal(true);
     });
 
-    it('returns the requested number of hexadecimal digits', () => {
-      fc.assert(
+    it('returns the requested number of hexadecimal digits', async () => {
+      await fc.assert(
         fc.property(seeds, fc.integer({ min: 0, max: 65 }), (seed, digits) => {
           expect(sourceOf(seed).hex(digits)).to.match(new RegExp(`^[0-9a-f]{${digits}}$`));
         }),
@@ -50,16 +50,16 @@ for (const [name, sourceOf] of sources) {
 }
 
 describe('seededRandom', () => {
-  it('returns the same numbers for the same seed', () => {
-    fc.assert(
+  it('returns the same numbers for the same seed', async () => {
+    await fc.assert(
       fc.property(seeds, (seed) => {
         expect(draw(seededRandom(seed))).to.deep.equal(draw(seededRandom(seed)));
       }),
     );
   });
 
-  it('returns different numbers for different seeds', () => {
-    fc.assert(
+  it('returns different numbers for different seeds', async () => {
+    await fc.assert(
       fc.property(fc.uniqueArray(seeds, { minLength: 2, maxLength: 2 }), ([left, right]) => {
         expect(draw(seededRandom(left!))).to.not.deep.equal(draw(seededRandom(right!)));
       }),

@@ -1,13 +1,13 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { TextMap } from '../../src/runtime/text-map.js';
 
 const keys = [1, 16_383, 16_384].flatMap((length) => ['a', 'b', 'c'].map((last) => last.padStart(length)));
 
 describe('TextMap', () => {
-  it('behaves like a Map for short and long keys', () => {
+  it('behaves like a Map for short and long keys', async () => {
     const steps = fc.array(fc.tuple(fc.constantFrom(...keys), fc.option(fc.nat(), { freq: 3 })));
-    fc.assert(
+    await fc.assert(
       fc.property(steps, (changes) => {
         const map = new TextMap<number>();
         const model = new Map<string, number>();

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Readable } from 'node:stream';
 import { decodeLines, decodeText, decodeUtf8 } from '../../src/runtime/text.js';
 import { savedForms } from '../support/saved-text.js';
@@ -23,10 +23,10 @@ describe('decoded text', () => {
     expect(decodeText(Buffer.from('\ufeffab', 'utf16le').subarray(0, -1)).isWellFormed()).to.equal(false);
   });
 
-  it('keeps every byte', () => {
+  it('keeps every byte', async () => {
     const encode = (character: string): Buffer =>
       character.isWellFormed() ? Buffer.from(character) : Buffer.of(character.charCodeAt(0) & 0xff);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array({ min: 0x70, maxLength: 50 }), (bytes) =>
         Buffer.concat(Array.from(decodeUtf8(bytes), encode)).equals(bytes),
       ),

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect } from 'chai';
 import { encodeCommand } from '../../src/state/codec/command.js';
 import { commandProblem } from '../../src/state/command-check.js';
@@ -30,8 +30,8 @@ const operations: fc.Arbitrary<StoreOperation> = fc.oneof(
 
 describe('a command of the versioned store', () => {
   // Peers refuse the batch otherwise, and the replica that proposed it could not write any more.
-  it('is accepted by every replica if its proposer accepts it', () => {
-    fc.assert(
+  it('is accepted by every replica if its proposer accepts it', async () => {
+    await fc.assert(
       fc.property(operations, (operation) => {
         if (storeOperationProblem(operation) !== undefined) return;
         const command = encodeCommand({ kind: 'store-write', session: session(1, 1), operation });

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect } from 'chai';
 import { Command as CommandMessage, Transaction } from '../../gen/synod/kv/v1/command.js';
 import { incarnation, replicaId } from '../../src/replicated-log/ids.js';
@@ -75,16 +75,16 @@ const encodings: readonly (readonly [command: Command, hex: string])[] = [
 ];
 
 describe('the encoding of commands', () => {
-  it('round-trips', () => {
-    fc.assert(
+  it('round-trips', async () => {
+    await fc.assert(
       fc.property(commands, (command) => {
         expect(decodeCommand(encodeCommand(command))).to.deep.equal(command);
       }),
     );
   });
 
-  it('round-trips for transactions', () => {
-    fc.assert(
+  it('round-trips for transactions', async () => {
+    await fc.assert(
       fc.property(transactions, (transaction) => {
         const operation = { kind: 'transaction', transaction } as const;
         const command: Command = { kind: 'store-write', session: session(1, 1), operation };
@@ -93,8 +93,8 @@ describe('the encoding of commands', () => {
     );
   });
 
-  it('has the bytes of generated code for transactions', () => {
-    fc.assert(
+  it('has the bytes of generated code for transactions', async () => {
+    await fc.assert(
       fc.property(transactions, fc.maxSafeInteger(), (generated, operand) => {
         const range = { key: 'k', end: '' };
         const compare = { range, relation: 'less', target: 'mod', operand } as const;

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Command } from '../../gen/synod/kv/v1/command.js';
 import { GetRequest, GetResponse, KVServiceService, PutRequest } from '../../gen/synod/kv/v1/kv.js';
 import { encodeCommand } from '../../src/state/codec/command.js';
@@ -58,8 +58,8 @@ const shortWay = (kind: WriteOperation['kind'], message: Buffer): Uint8Array | u
 };
 
 describe('the log entry of a write', () => {
-  it('has the bytes of the generated code', () => {
-    fc.assert(
+  it('has the bytes of the generated code', async () => {
+    await fc.assert(
       fc.property(operations, sessions, (operation, session) => {
         const command = encodeCommand({ kind: 'write', session, operation });
         expect(hex(command)).to.equal(hex(generated(operation, session)));
@@ -67,8 +67,8 @@ describe('the log entry of a write', () => {
     );
   });
 
-  it('is made of the bytes of every valid request', () => {
-    fc.assert(
+  it('is made of the bytes of every valid request', async () => {
+    await fc.assert(
       fc.property(operations, fc.option(sessions, { nil: undefined }), (operation, session) => {
         fc.pre(operation.key !== '' && session?.sequence !== 0);
         const message = Buffer.from(PutRequest.encode({ ...operation, session }).finish());
@@ -78,13 +78,13 @@ describe('the log entry of a write', () => {
     );
   });
 
-  it('is the same, or left to the generated decoder, for damaged requests', () => {
+  it('is the same, or left to the generated decoder, for damaged requests', async () => {
     const damage = fc.record({
       at: fc.nat(),
       byte: fc.nat(255),
       kind: fc.constantFrom('set', 'insert', 'remove'),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(
         operations,
         fc.option(sessions, { nil: undefined }),
@@ -120,8 +120,8 @@ describe('the log entry of a write', () => {
 });
 
 describe('a Get on the wire', () => {
-  it('has the key of the generated decoder, or is left to it', () => {
-    fc.assert(
+  it('has the key of the generated decoder, or is left to it', async () => {
+    await fc.assert(
       fc.property(texts, fc.uint8Array({ maxLength: 3 }), (key, rest) => {
         const message = Buffer.concat([GetRequest.encode({ key }).finish(), rest]);
         const isWhole = key !== '' && rest.length === 0;
@@ -130,8 +130,8 @@ describe('a Get on the wire', () => {
     );
   });
 
-  it('is answered with the bytes of the generated code', () => {
-    fc.assert(
+  it('is answered with the bytes of the generated code', async () => {
+    await fc.assert(
       fc.property(texts, fc.boolean(), (value, found) => {
         expect(hex(encodeGetResponse({ value, found }))).to.equal(
           hex(GetResponse.encode({ value, found }).finish()),

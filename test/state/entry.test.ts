@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect } from 'chai';
 import { decodeCommand, encodeCommand } from '../../src/state/codec/command.js';
 import { encodeWrite, encodeWriteCommand, withBatchSession } from '../../src/state/codec/encoded-write.js';
@@ -40,9 +40,9 @@ const writes = fc
   .map(([write, own, requestId]) => encodeWriteCommand({ ...write, requestId }, own));
 
 describe('a log entry', () => {
-  it('is decoded as generated code decodes it, with the session of its batch and its issuer', () => {
+  it('is decoded as generated code decodes it, with the session of its batch and its issuer', async () => {
     const issuers = fc.record({ fence: fc.maxSafeNat(), user: fc.constantFrom('', 'app', '\xff') });
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.oneof(writes, commands.map(encodeCommand)),
         optional(issuers),
@@ -59,10 +59,10 @@ describe('a log entry', () => {
     );
   });
 
-  it('is decoded as generated code decodes it after damage, and a check accepts no other', () => {
+  it('is decoded as generated code decodes it after damage, and a check accepts no other', async () => {
     const changes = fc.array(fc.tuple(fc.nat(200), fc.nat(255)), { minLength: 1, maxLength: 3 });
     let decoded = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(writes, changes, fc.constantFrom(0, 0, 1, 2), (whole, bytesAt, missing) => {
         const bytes = Buffer.from(whole.subarray(0, whole.length - missing));
         for (const [at, byte] of bytesAt) bytes[at % bytes.length] = byte;

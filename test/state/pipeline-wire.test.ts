@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   PipelineRequest,
   PipelineResponse,
@@ -86,8 +86,8 @@ const received = (frame: OperationFrame): ReceivedFrame => ({
 });
 
 describe('the encoding of Pipeline frames', () => {
-  it('is that of the generated code for requests', () => {
-    fc.assert(
+  it('is that of the generated code for requests', async () => {
+    await fc.assert(
       fc.property(operationFrame, (frame) => {
         expect(hex(encodeOperationFrame(frame))).to.equal(
           hex(PipelineRequest.encode(messageOf(frame)).finish()),
@@ -96,8 +96,8 @@ describe('the encoding of Pipeline frames', () => {
     );
   });
 
-  it('is that of the generated code for responses', () => {
-    fc.assert(
+  it('is that of the generated code for responses', async () => {
+    await fc.assert(
       fc.property(resultFrame, (frame) => {
         const message = {
           results: frame.results.map(({ tag, outcome }) => ({ tag, result: resultOf(outcome) })),
@@ -111,8 +111,8 @@ describe('the encoding of Pipeline frames', () => {
     );
   });
 
-  it('is read by replicas if all operations are valid, and left to the generated code otherwise', () => {
-    fc.assert(
+  it('is read by replicas if all operations are valid, and left to the generated code otherwise', async () => {
+    await fc.assert(
       fc.property(operationFrame, (frame) => {
         const read = readOperationFrame(encodeOperationFrame(frame));
         const isValid = frame.operations.every(({ operation }) => operationProblem(operation) === undefined);
@@ -121,8 +121,8 @@ describe('the encoding of Pipeline frames', () => {
     );
   });
 
-  it('is read by clients, also results that the generated code decodes', () => {
-    fc.assert(
+  it('is read by clients, also results that the generated code decodes', async () => {
+    await fc.assert(
       fc.property(resultFrame, (frame) => {
         const read = clientMethod.responseDeserialize(serverMethod.responseSerialize(frame));
         expect(read.leader).to.equal(frame.leader);
@@ -139,9 +139,9 @@ describe('the encoding of Pipeline frames', () => {
     );
   });
 
-  it('is never misread if bytes are cut off or changed', () => {
+  it('is never misread if bytes are cut off or changed', async () => {
     const message = fc.tuple(operationFrame, resultFrame, fc.nat(), fc.nat(255));
-    fc.assert(
+    await fc.assert(
       fc.property(message, ([operations, results, position, byte]) => {
         const damaged = (bytes: Buffer) => {
           const copy = Buffer.from(bytes.subarray(0, position % (bytes.length + 1)));

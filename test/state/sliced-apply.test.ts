@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { defaultSliceLimits, SliceBudget, type SliceLimits } from '../../src/runtime/time-slices.js';
 import { noArguments } from '../../src/state/auth/changes.js';
 import { encodeCommand } from '../../src/state/codec/command.js';
@@ -112,7 +112,7 @@ const slots = fc.array(fc.array(entries, { maxLength: 3 }), { minLength: 5, maxL
 });
 
 describe('a slot that is applied in slices', () => {
-  it('has the results and the state of one that is applied at once, and never shows a part of a command', function () {
+  it('has the results and the state of one that is applied at once, and never shows a part of a command', async function () {
     this.timeout(60_000);
     let pauses = 0;
     const property = fc.property(slots, fc.integer({ min: 1, max: 4 }), (log, items) => {
@@ -133,7 +133,7 @@ describe('a slot that is applied in slices', () => {
       }
       expect(Buffer.concat(chunksOf(sliced)).equals(Buffer.concat(chunksOf(atOnce)))).to.equal(true);
     });
-    fc.assert(property, { numRuns: 150 });
+    await fc.assert(property, { numRuns: 150 });
     expect(pauses).to.be.above(500);
   });
 

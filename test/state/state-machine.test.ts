@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { encodeCommand, UnknownCommand } from '../../src/state/codec/command.js';
 import { defaultSessionParameters, valueLimitBytes } from '../../src/state/limits.js';
 import { stateVersions, UnsupportedVersion } from '../../src/state/versions.js';
@@ -54,9 +54,9 @@ const summaryOf = ({ sessions, store, stateVersion }: KeyValueStateMachine) => (
 const outcomeOf = (result: Result): string => (result.kind === 'refused' ? result.refusal : result.kind);
 
 describe('KeyValueStateMachine', () => {
-  it('is tested with logs that cover all session refusals', () => {
+  it('is tested with logs that cover all session refusals', async () => {
     const outcomes = new Set<string>();
-    for (const log of fc.sample(logsWithDuplicates, { numRuns: 300, seed: 1 })) {
+    for (const log of await fc.sample(logsWithDuplicates, { numRuns: 300, seed: 1 })) {
       const machine = new KeyValueStateMachine({ sessionParameters: smallParameters });
       for (const result of applyAll(machine, log, 1)) outcomes.add(outcomeOf(result));
     }
@@ -71,8 +71,8 @@ describe('KeyValueStateMachine', () => {
     ]);
   });
 
-  it('returns the same results as the reference for random logs with duplicates', () => {
-    fc.assert(
+  it('returns the same results as the reference for random logs with duplicates', async () => {
+    await fc.assert(
       fc.property(logsWithDuplicates, fc.constantFrom(1, 2, 3, 4, 5), (log, initialStateVersion) => {
         const machine = smallMachine({ initialStateVersion });
         const reference = new ReferenceState(smallParameters, initialStateVersion);
@@ -95,8 +95,8 @@ describe('KeyValueStateMachine', () => {
     );
   });
 
-  it('reaches the same state for any distribution of the commands over slots', () => {
-    fc.assert(
+  it('reaches the same state for any distribution of the commands over slots', async () => {
+    await fc.assert(
       fc.property(logsWithDuplicates, fc.integer({ min: 1, max: 10 }), (all, commandsPerSlot) => {
         // The first slot of new voters depends on the slot of their command (R17).
         const log = all.filter(({ kind }) => kind !== 'change-members');

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { seededRandom } from '../../src/runtime/random.js';
 import { SimulatedDisk } from '../../src/sim/disk/disk.js';
 import { readChecksummedFile, writeChecksummedFile } from '../../src/storage/checksummed-file.js';
@@ -117,7 +117,7 @@ describe('a checksummed file', () => {
 
   it('round-trips any JSON value', async () => {
     await fc.assert(
-      fc.asyncProperty(fc.jsonValue(), async (value) => {
+      fc.property(fc.jsonValue(), async (value) => {
         const disk = await diskWith(value);
         expect(await readChecksummedFile(disk, 'identity')).to.deep.equal(JSON.parse(JSON.stringify(value)));
       }),

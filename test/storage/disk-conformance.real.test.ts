@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -215,7 +215,7 @@ for (const [description, makeFixture] of Object.entries(fixtures)) {
       );
       let runs = 0;
       await fc.assert(
-        fc.asyncProperty(fc.array(action, { maxLength: 25 }), async (actions) => {
+        fc.property(fc.array(action, { maxLength: 25 }), async (actions) => {
           runs += 1;
           let file = await create(`run-${runs}`);
           let expected = Buffer.alloc(0);

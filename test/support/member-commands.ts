@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { incarnation, replicaId } from '../../src/replicated-log/ids.js';
 import type { MemberCommand } from '../../src/replicated-log/membership.js';
 

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Ballot } from '../../src/replicated-log/ballot.js';
 import { replicaId, type ReplicaId } from '../../src/replicated-log/ids.js';
 

@@ -230,7 +230,7 @@ export class PeerStreams {
   /** Opens a stream to a server that sends and receives the bytes of HTTP/2 streams, and reads only if `handle` does. */
   async dialRawServer(handle: (stream: ServerHttp2Stream) => void): Promise<End> {
     const server = createHttp2Server();
-    server.on('stream', (stream) => {
+    server.on('stream', (stream: ServerHttp2Stream) => {
       stream.on('error', () => undefined);
       stream.respond({ ':status': 200, 'content-type': 'application/grpc' });
       handle(stream);

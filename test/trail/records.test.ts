@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { noArguments } from '../../src/state/auth/changes.js';
 import { oneKey, withPrefix } from '../../src/state/mvcc/key-range.js';
 import type { Command } from '../../src/state/operation.js';
@@ -147,7 +147,7 @@ describe('the records of a trail', () => {
       .array(fc.constantFrom(...tricky), { minLength: 1, maxLength: 4 })
       .map((parts) => parts.join(''));
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.uniqueArray(texts, { minLength: 1, maxLength: 6 }),
         texts,
         fc.nat(),

@@ -90,7 +90,7 @@ export async function checkInThread(
       if (interrupted?.aborted) interrupt();
       interrupted?.addEventListener('abort', interrupt, { once: true });
       worker.once('message', (verdict: CheckVerdict) => resolve(verdict));
-      worker.once('error', (error) => {
+      worker.once('error', (error: Error) => {
         if (isSystemError(error, 'ERR_WORKER_OUT_OF_MEMORY')) resolve(noVerdict('memory'));
         else reject(error);
       });

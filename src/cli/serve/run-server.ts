@@ -1,5 +1,4 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { optimizeSooner } from '../../nodejs/compiler.js';
 import { abandonWork } from '../../nodejs/forced-exit.js';
 import { manageMemory } from '../../nodejs/memory-policy.js';
 import type { Logger } from '../../runtime/logger.js';
@@ -91,8 +90,7 @@ async function runUntilStopped(
   mayRepair: () => boolean,
   systemd: StartNotifier | undefined,
 ): Promise<'stopped' | 'damaged'> {
-  let onFailure: (error: unknown) => void = () => undefined;
-  const failure = new Promise<unknown>((resolve) => (onFailure = resolve));
+  const { promise: failure, resolve: onFailure } = Promise.withResolvers<unknown>();
   const starting = start(onFailure).catch((error: unknown) => {
     throw startFailure(error);
   });
@@ -103,7 +101,6 @@ async function runUntilStopped(
   }
   // Node.js cannot use the code cache of its own modules once a flag has changed, so this follows the start.
   manageMemory();
-  optimizeSooner();
   const { server, notice, line, readiness } = started;
   systemd?.onListening(readiness);
   // If `dev` has started the server, it prints its own messages.

@@ -119,11 +119,10 @@ export async function printTotals(file: string, json: boolean, terminal: Termina
 }
 
 function seriesOf(parts: readonly Part[]): Series[] {
-  const partsByName = new Map<string, Part[]>();
-  for (const part of parts) {
-    const name = `${part.engine} ${part.replicas} ${part.groups ?? 'none'} ${part.operations}`;
-    partsByName.set(name, [...(partsByName.get(name) ?? []), part]);
-  }
+  const partsByName = Map.groupBy(
+    parts,
+    (part) => `${part.engine} ${part.replicas} ${part.groups ?? 'none'} ${part.operations}`,
+  );
   return [...partsByName.values()].map(sumOf);
 }
 

@@ -1,5 +1,10 @@
 import { OTLPTraceExporter } from '@opentelemetry/exporter-trace-otlp-proto';
-import { detectResources, envDetector, resourceFromAttributes } from '@opentelemetry/resources';
+import {
+  detectResources,
+  resourceAttributesEnvDetector,
+  resourceFromAttributes,
+  serviceNameEnvDetector,
+} from '@opentelemetry/resources';
 import {
   AlwaysOnSampler,
   BatchSpanProcessor,
@@ -15,8 +20,9 @@ export function exportingProvider(endpoint: string, instance: string, logger: Lo
   if (url.pathname === '/') url.pathname = '/v1/traces';
   const exporter = withFailureLog(new OTLPTraceExporter({ url: url.href }), logger);
   const service = { 'service.name': 'synod', 'service.version': version, 'service.instance.id': instance };
+  const detectors = [resourceAttributesEnvDetector, serviceNameEnvDetector];
   return new TracerProvider({
-    resource: resourceFromAttributes(service).merge(detectResources({ detectors: [envDetector] })),
+    resource: resourceFromAttributes(service).merge(detectResources({ detectors })),
     sampler: new AlwaysOnSampler(),
     spanProcessors: [new BatchSpanProcessor({ exporter, scheduledDelayMillis: 1000, maxQueueSize: 8192 })],
   });

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { checkDuplicates } from '../../../src/api/etcd/duplicate-keys.js';
 import { contains, unlimited, type KeyRange } from '../../../src/state/mvcc/key-range.js';
 import type { PutOperation, Transaction, TransactionOperation } from '../../../src/state/mvcc/transaction.js';
@@ -60,8 +60,9 @@ const branches = (depth: number): fc.Arbitrary<TransactionOperation[]> =>
   );
 
 describe(`The check for duplicate keys in a transaction (seed ${seed})`, () => {
-  it('decides as a comparison of all pairs does', () => {
-    const verdicts = fc.sample(fc.tuple(branches(3), branches(1)), { seed, numRuns: 5000 }).map((both) => {
+  it('decides as a comparison of all pairs does', async () => {
+    const samples = await fc.sample(fc.tuple(branches(3), branches(1)), { seed, numRuns: 5000 });
+    const verdicts = samples.map((both) => {
       const { transaction } = nested(...both);
       const expected = isAccepted(() => both.map(changesOf));
       if (isAccepted(() => checkDuplicates(transaction)) !== expected)

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { RangeIndex } from '../../../src/api/etcd/range-index.js';
 import { contains, type KeyRange } from '../../../src/state/mvcc/key-range.js';
 
@@ -7,8 +7,8 @@ const keys = fc.string({ unit: fc.constantFrom('a', 'b', '\0', '\xff'), maxLengt
 const ranges: fc.Arbitrary<KeyRange> = fc.record({ key: keys, end: fc.option(keys, { nil: undefined }) });
 
 describe('RangeIndex', () => {
-  it('finds the ranges that contain a key', () => {
-    fc.assert(
+  it('finds the ranges that contain a key', async () => {
+    await fc.assert(
       fc.property(fc.array(ranges), fc.array(ranges), fc.array(keys), (kept, removed, wanted) => {
         const index = new RangeIndex<{ readonly range: KeyRange; readonly id: number }>();
         const items = kept.map((range, id) => ({ range, id }));

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { LeaseKeepAliveRequest, RangeRequest, WatchRequest } from '../../../gen/etcdserverpb/rpc.js';
 import {
   readCancelRequest,
@@ -24,13 +24,13 @@ const rest = rarely(
 );
 
 describe('the short requests of the etcd API', () => {
-  it('name the same lease or watch as the generated decoders', () => {
+  it('name the same lease or watch as the generated decoders', async () => {
     const ids = fc.oneof(
       fc.bigInt({ min: 0n, max: 300n }),
       fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }),
     );
     const short = { renewals: 0, cancellations: 0 };
-    fc.assert(
+    await fc.assert(
       fc.property(ids, rest, (id, more) => {
         const renewal = Buffer.concat([LeaseKeepAliveRequest.encode({ ID: id }).finish(), more]);
         const request: WatchRequest = { requestUnion: { $case: 'cancelRequest', value: { watchId: id } } };
@@ -50,7 +50,7 @@ describe('the short requests of the etcd API', () => {
     expect(Math.min(short.renewals, short.cancellations)).to.be.above(100);
   });
 
-  it('contain the only key of a range', () => {
+  it('contain the only key of a range', async () => {
     const plain = RangeRequest.decode(Buffer.alloc(0));
     let short = 0;
     const changes = fc.record({
@@ -59,7 +59,7 @@ describe('the short requests of the etcd API', () => {
       serializable: flag,
       rangeEnd: rarely(bytes, Buffer.alloc(0)),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(changes, rest, (changed, more) => {
         const message = Buffer.concat([RangeRequest.encode({ ...plain, ...changed }).finish(), more]);
         const read = readKeyRequest(message);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect } from 'chai';
 import {
   KVService,
@@ -83,11 +83,11 @@ function isValid(request: TxnRequest): boolean {
 }
 
 describe('transactions of the etcd API', () => {
-  it('are read as the generated decoder reads them, also if damaged', () => {
+  it('are read as the generated decoder reads them, also if damaged', async () => {
     let [whole, damaged] = [0, 0];
     const change = fc.option(fc.record({ at: fc.nat(80), byte: fc.nat(255) }), { nil: undefined });
     const cut = fc.oneof({ weight: 5, arbitrary: fc.constant(0) }, { weight: 1, arbitrary: fc.nat(9) });
-    fc.assert(
+    await fc.assert(
       fc.property(requests, change, cut, (request, changed, missing) => {
         const encoded = encode(request);
         const message = encoded.subarray(0, Math.max(0, encoded.length - missing));
@@ -111,7 +111,7 @@ describe('transactions of the etcd API', () => {
     const seen = new Set<string>();
     const slices = new TimeSlices(new FakeClock());
     await fc.assert(
-      fc.asyncProperty(fc.array(requests.filter(isValid), { maxLength: 8 }), async (series) => {
+      fc.property(fc.array(requests.filter(isValid), { maxLength: 8 }), async (series) => {
         const store = emptyStore({ historyBytes: 1e9, chunkBytes: 1000 });
         for (const id of ['1', '300']) store.leases.renew(id, 60);
         for (const request of series) {

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { WatchResponse } from '../../../gen/etcdserverpb/rpc.js';
 import type { KeyRange } from '../../../src/state/mvcc/key-range.js';
 import type { Transaction } from '../../../src/state/mvcc/transaction.js';
@@ -157,9 +157,9 @@ class CheckedClient {
 }
 
 describe('watches', () => {
-  it('receive each event once, in order and without a gap, and progress only behind the events', () => {
+  it('receive each event once, in order and without a gap, and progress only behind the events', async () => {
     const seen = new Set<string>();
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(steps, { maxLength: 60, size: 'max' }),
         fc.constantFrom(150, 1000, 1e6),

@@ -30,7 +30,7 @@ export function watchStream(groups: Groups, client: EtcdClient) {
   const call = client
     .watch()
     .on('data', (response: WatchResponse) => responses.push(response))
-    .on('error', (error) => (failure = error));
+    .on('error', (error: Error) => (failure = error));
   groups.owned({ close: () => call.cancel() });
   const waitFor = async <Item>(count: number, select: (response: WatchResponse) => Item | Item[]) => {
     await eventually(`${count} responses or events arrive`, () => {

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { framesOf, type UnsentOperation } from '../../../src/client/calls/frames.js';
 import { pipelineFrameLimitBytes, pipelineFrameLimitOperations } from '../../../src/state/limits.js';
 import { clientId, type Operation } from '../../../src/state/operation.js';
@@ -42,8 +42,8 @@ const operations = fc
   });
 
 describe('the frames of a clerk', () => {
-  it('contain every operation once, in order, under its own session, within the limits', () => {
-    fc.assert(
+  it('contain every operation once, in order, under its own session, within the limits', async () => {
+    await fc.assert(
       fc.property(operations, (unsent) => {
         const frames = framesOf(unsent);
         const sent = frames.flatMap((frame) =>

@@ -1,8 +1,8 @@
 import Mocha from 'mocha';
-import { register } from 'node:module';
 import { Coverage } from './coverage.js';
 import { allEditsOf, type Mutant } from './mutant.js';
 import type { Report, Task } from './report.js';
+import { substitute } from './substitution.js';
 
 /**
  * Process that runs one mutant. No module of build/src may be loaded before the substitutions are registered, so
@@ -19,7 +19,7 @@ const describeError = (error: unknown): string =>
 /** A failure outside the simulation. */
 process.on('uncaughtException', (error) => {
   report({ kind: 'crashed', message: describeError(error) });
-  if (process.connected) process.disconnect();
+  if (process.connected) process.disconnect?.();
 });
 
 /** Returns the first failure of a test file. */
@@ -72,7 +72,7 @@ async function runSeeds({ mutant, firstSeed, seedLimit }: Task): Promise<void> {
   // Coverage is slow, and only explains why a search has failed.
   let unexecuted = seedLimit > 1 ? edits : [];
   if (unexecuted.length > 0) await coverage.start();
-  if (edits.length > 0) register('./substitution-hook.js', import.meta.url, { data: { root, edits } });
+  if (edits.length > 0) substitute(root, edits);
   for (let seed = firstSeed; seed < firstSeed + seedLimit; seed += 1) {
     report({ kind: 'begun', seed });
     const failure = await runSeed(mutant, seed);
@@ -91,5 +91,5 @@ async function runSeeds({ mutant, firstSeed, seedLimit }: Task): Promise<void> {
 process.once('message', (task: Task) => {
   runSeeds(task)
     .catch((error: unknown) => report({ kind: 'broken', message: describeError(error) }))
-    .finally(() => process.connected && process.disconnect());
+    .finally(() => process.connected && process.disconnect?.());
 });

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { LogEntries } from '../../../src/engines/omnipaxos/accepted-log.js';
 import { textOf, valueOf } from '../../support/paxos-values.js';
 import { thrown } from '../../support/rejection.js';
@@ -39,7 +39,7 @@ describe('LogEntries', () => {
     expect(textOf(entries.at(9)!)).to.equal('c');
   });
 
-  it('matches a plain list under random appends, truncations and drops', () => {
+  it('matches a plain list under random appends, truncations and drops', async () => {
     const moves = fc.array(
       fc.oneof(
         fc.record({ kind: fc.constant('append' as const), bytes: fc.array(fc.nat(5), { maxLength: 4 }) }),
@@ -49,7 +49,7 @@ describe('LogEntries', () => {
         }),
       ),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(moves, (sequence) => {
         const entries = entriesOf(0);
         let [all, floor]: [number[], number] = [[], 0];

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { emptyLog, type LogState } from '../../../src/engines/omnipaxos/accepted-log.js';
 import { OmnipaxosCore } from '../../../src/engines/omnipaxos/core.js';
 import type { Message, Outgoing } from '../../../src/engines/omnipaxos/messages.js';
@@ -215,9 +215,9 @@ class Crashing {
 }
 
 describe('a crashing OmniPaxos replica', () => {
-  it('remains consistent with all its messages, wherever its log is truncated', () => {
+  it('remains consistent with all its messages, wherever its log is truncated', async () => {
     let [votes, promises, claims, crashes] = [0, 0, 0, 0];
-    fc.assert(
+    await fc.assert(
       fc.property(events, (sequence) => {
         const crashing = new Crashing();
         for (const event of sequence) crashing.run(event);

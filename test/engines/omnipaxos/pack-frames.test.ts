@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { ExchangeRequest } from '../../../gen/synod/omnipaxos/v1/omnipaxos.js';
 import { packFrames } from '../../../src/engines/omnipaxos/connections.js';
 import type { Message } from '../../../src/engines/omnipaxos/messages.js';
@@ -46,12 +46,12 @@ describe('packFrames', () => {
     ]);
   });
 
-  it('keeps the order of all messages and the size limit of a peer message', () => {
+  it('keeps the order of all messages and the size limit of a peer message', async () => {
     const message = fc.oneof(
       fc.nat(100).map(numbered),
       fc.constantFrom(1, 1000, mebibyte / 2, mebibyte, 2 * mebibyte).map(filled),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(message, { maxLength: 12 }), (messages) => {
         const frames = packFrames(messages);
         expect(frames.flat()).to.deep.equal(messages);

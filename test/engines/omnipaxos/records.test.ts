@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { OmnipaxosRecord } from '../../../src/engines/omnipaxos/messages.js';
 import {
   omnipaxosJournal,
@@ -28,9 +28,9 @@ const records: fc.Arbitrary<OmnipaxosRecord> = fc.oneof(
 );
 
 describe('OmniPaxos records in the write-ahead log', () => {
-  it('survive a round trip', () => {
+  it('survive a round trip', async () => {
     const seen = new Set<string>();
-    fc.assert(
+    await fc.assert(
       fc.property(records, (record) => {
         seen.add(record.kind);
         expect(omnipaxosRecordFromLog(omnipaxosRecordToLog(record))).to.deep.equal(record);

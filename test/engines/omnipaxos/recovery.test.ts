@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { OmnipaxosRecord } from '../../../src/engines/omnipaxos/messages.js';
 import { omnipaxosRecordToLog } from '../../../src/engines/omnipaxos/records.js';
 import {
@@ -166,7 +166,7 @@ describe('recoverOmnipaxos', () => {
     expect(recover(log, { damage: { firstSlot: 3, lastSlot: 4 } }).log.promised).to.deep.equal(high);
   });
 
-  it('restores exactly the records written before any truncation point', () => {
+  it('restores exactly the records written before any truncation point', async () => {
     const text = fc.constantFrom('a', 'b', 'c');
     const moves = fc.array(
       fc.oneof(
@@ -186,7 +186,7 @@ describe('recoverOmnipaxos', () => {
       ),
       { maxLength: 20 },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(moves, (sequence) => {
         const machine = new OmnipaxosMachine({ me: 2 }).follow(low, []);
         let [round, counter] = [1, 0];

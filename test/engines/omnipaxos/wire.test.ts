@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   ExchangeRequest,
   ExchangeResponse,
@@ -143,15 +143,17 @@ const withField = ({ kind }: WireMessage, name: string, value: unknown): WireMes
   ({ kind: { ...kind, value: { ...kind?.value, [name]: value } } }) as WireMessage;
 
 /** Encoded samples of every message kind. */
-const samples = Object.values(messages).flatMap((message) =>
-  fc.sample(message, { seed: 7, numRuns: 30 }).map(wireOf),
-);
+const samples = (
+  await Promise.all(Object.values(messages).map((message) => fc.sample(message, { seed: 7, numRuns: 30 })))
+)
+  .flat()
+  .map(wireOf);
 const fieldsOf = ({ kind }: WireMessage): [string, unknown][] => Object.entries(kind?.value ?? {});
 
 describe('the OmniPaxos wire format', () => {
   for (const [kind, message] of Object.entries(messages)) {
-    it(`survives a round trip of ${kind} in both directions`, () => {
-      fc.assert(
+    it(`survives a round trip of ${kind} in both directions`, async () => {
+      await fc.assert(
         fc.property(message, (body) => {
           for (const direction of [ExchangeRequest, ExchangeResponse]) {
             const bytes = direction.encode(exchangeCodec.write({ header, body: [body] })).finish();
@@ -196,8 +198,8 @@ describe('the OmniPaxos wire format', () => {
     expect(refused).to.have.property('size', 16);
   });
 
-  it('preserves the order of several messages, and an empty frame', () => {
-    fc.assert(
+  it('preserves the order of several messages, and an empty frame', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.oneof(...Object.values(messages)), { maxLength: 6 }), (body) => {
         const bytes = ExchangeRequest.encode(exchangeCodec.write({ header, body })).finish();
         expect(exchangeCodec.read(ExchangeRequest.decode(bytes))).to.deep.equal({ header, body });
@@ -312,17 +314,17 @@ describe('FrequentCodec', () => {
   const generated = (message: ExchangeRequest) => Buffer.from(ExchangeRequest.encode(message).finish());
   const decode = requestDecoder({ requestDeserialize: (bytes) => ExchangeRequest.decode(bytes) });
 
-  it('writes and reads the bytes of generated code while the headers of a stream change', () => {
+  it('writes and reads the bytes of generated code while the headers of a stream change', async () => {
     const codec = new FrequentCodec();
     const property = fc.property(envelope, (sent) => {
       const bytes = generated(exchangeCodec.write(sent));
       expect(codec.encode(sent)).to.deep.equal(bytes);
       expect(codec.decode(bytes)).to.deep.equal(sent);
     });
-    fc.assert(property, { numRuns: 1000 });
+    await fc.assert(property, { numRuns: 1000 });
   });
 
-  it('writes and reads the bytes of generated code where a nested length gains a byte', () => {
+  it('writes and reads the bytes of generated code where a nested length gains a byte', async () => {
     const power = fc.constantFrom(7, 7, 14, 14, 21);
     const property = fc.property(ballot, power, fc.nat(50), (ballot, power, fewerBytes) => {
       const values = [Buffer.alloc(2 ** power - fewerBytes, 'value')];
@@ -336,10 +338,10 @@ describe('FrequentCodec', () => {
       const read = codec.decode(bytes);
       expect(read && generated(exchangeCodec.write(read)).equals(bytes)).to.equal(true);
     });
-    fc.assert(property);
+    await fc.assert(property);
   });
 
-  it('reads damaged bytes as generated code does, or not at all', () => {
+  it('reads damaged bytes as generated code does, or not at all', async () => {
     const codec = new FrequentCodec();
     let readCount = 0;
     const property = fc.property(envelope, fc.nat(), fc.nat(255), (sent, position, byte) => {
@@ -351,7 +353,7 @@ describe('FrequentCodec', () => {
       readCount += 1;
       expect(read).to.deep.equal(exchangeCodec.read(decode(bytes)));
     });
-    fc.assert(property, { numRuns: 2000 });
+    await fc.assert(property, { numRuns: 2000 });
     expect(readCount).to.be.above(100);
   });
 

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   compacted,
   onAccept,
@@ -99,8 +99,8 @@ const replyOf = ({ atOnce, afterSync }: Step<PaxosRecord, Reply>): Reply => {
 };
 
 describe('Paxos acceptor', () => {
-  it('replies like a reference model that keeps the whole history', () => {
-    fc.assert(
+  it('replies like a reference model that keeps the whole history', async () => {
+    await fc.assert(
       fc.property(messages, (sequence) => {
         const naive = new NaiveAcceptor();
         let state = initialAcceptorState;
@@ -115,8 +115,8 @@ describe('Paxos acceptor', () => {
     );
   });
 
-  it('records everything that its replies depend on', () => {
-    fc.assert(
+  it('records everything that its replies depend on', async () => {
+    await fc.assert(
       fc.property(messages, (sequence) => {
         const records: PaxosRecord[] = [];
         let state = initialAcceptorState;
@@ -130,8 +130,8 @@ describe('Paxos acceptor', () => {
     );
   });
 
-  it('releases only replies about decisions before the fsync', () => {
-    fc.assert(
+  it('releases only replies about decisions before the fsync', async () => {
+    await fc.assert(
       fc.property(messages, (sequence) => {
         let state = initialAcceptorState;
         for (const message of sequence) {
@@ -146,8 +146,8 @@ describe('Paxos acceptor', () => {
     );
   });
 
-  it('writes no duplicate records', () => {
-    fc.assert(
+  it('writes no duplicate records', async () => {
+    await fc.assert(
       fc.property(messages, (sequence) => {
         const written = new Set<string>();
         let state = initialAcceptorState;

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { PurePaxos, type Move } from './pure-paxos.js';
 
 const moves: fc.Arbitrary<Move[]> = fc.array(
@@ -17,10 +17,10 @@ const moves: fc.Arbitrary<Move[]> = fc.array(
 
 for (const memberCount of [2, 3, 4, 5]) {
   describe(`Paxos with ${memberCount} acceptors, without network or disk`, () => {
-    it('never chooses two values when messages are lost, duplicated or delayed', () => {
+    it('never chooses two values when messages are lost, duplicated or delayed', async () => {
       let runsThatChose = 0;
       let runsThatKnew = 0;
-      fc.assert(
+      await fc.assert(
         fc.property(moves, (schedule) => {
           const paxos = new PurePaxos(memberCount);
           for (const move of schedule) paxos.step(move);

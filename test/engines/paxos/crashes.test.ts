@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { AcceptReply, PrepareReply } from '../../../src/engines/paxos/messages.js';
 import type { PaxosPeer } from '../../../src/engines/paxos/peer.js';
 import type { RecoveredPaxos } from '../../../src/engines/paxos/recovery.js';
@@ -142,7 +142,7 @@ describe('a crashing Paxos peer', () => {
   it('remains consistent with all its replies, wherever its log is truncated', async () => {
     let [answers, crashes] = [0, 0];
     await fc.assert(
-      fc.asyncProperty(events, async (sequence) => {
+      fc.property(events, async (sequence) => {
         const crashing = new CrashingPeer();
         for (const event of sequence) await crashing.run(event);
         await crashing.run({ kind: 'crash' });
@@ -186,7 +186,7 @@ describe('a crashing Paxos peer', () => {
   it('never reuses a ballot in any instance across restarts', async () => {
     let sent = 0;
     await fc.assert(
-      fc.asyncProperty(moves, async (sequence) => {
+      fc.property(moves, async (sequence) => {
         const journal = new CrashingJournal();
         let world = peerWorld(journal);
         /** The process that used each ballot. The same process may repeat an unanswered Prepare. */

@@ -1,6 +1,6 @@
 import type { Client } from '@grpc/grpc-js';
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -136,7 +136,7 @@ describe('a Paxos peer that receives malformed messages over gRPC', () => {
 
   it('refuses random bytes', async () => {
     await fc.assert(
-      fc.asyncProperty(fc.constantFrom(...paths), fc.uint8Array({ maxLength: 300 }), refusesAsGarbled),
+      fc.property(fc.constantFrom(...paths), fc.uint8Array({ maxLength: 300 }), refusesAsGarbled),
       { numRuns: 200 },
     );
   });

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Instances } from '../../../src/engines/paxos/instances.js';
 import { InvariantViolation } from '../../../src/replicated-log/errors.js';
 import { Cancellation } from '../../../src/runtime/cancellation.js';
@@ -57,8 +57,8 @@ class NaiveInstances {
 }
 
 describe('Instances', () => {
-  it('match a reference model that keeps sets of slots', () => {
-    fc.assert(
+  it('match a reference model that keeps sets of slots', async () => {
+    await fc.assert(
       fc.property(events, (sequence) => {
         const instances = new Instances();
         const naive = new NaiveInstances();

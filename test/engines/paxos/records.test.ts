@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { PaxosRecord } from '../../../src/engines/paxos/messages.js';
 import {
   paxosJournal,
@@ -26,8 +26,8 @@ const records: fc.Arbitrary<PaxosRecord> = fc.oneof(
 );
 
 describe('Paxos records in the write-ahead log', () => {
-  it('survive a round trip', () => {
-    fc.assert(
+  it('survive a round trip', async () => {
+    await fc.assert(
       fc.property(records, (record) => {
         expect(paxosRecordFromLog(paxosRecordToLog(record))).to.deep.equal(record);
       }),

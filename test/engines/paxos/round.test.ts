@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { AcceptReply, PrepareReply, Refused, Vote } from '../../../src/engines/paxos/messages.js';
 import { beginRound, onAcceptReply, onPrepareReply, type Round } from '../../../src/engines/paxos/round.js';
 import { replicaId, type ReplicaId } from '../../../src/replicated-log/ids.js';
@@ -99,8 +99,8 @@ const naiveAccept = (all: readonly (readonly [ReplicaId, AcceptReply])[]): Round
 const accepting = (): Round => ({ phase: 'accepting', ballot, value: own, accepted: new Set() });
 
 describe('a Paxos round', () => {
-  it('collects promises like a reference model', () => {
-    fc.assert(
+  it('collects promises like a reference model', async () => {
+    await fc.assert(
       fc.property(prepareReplies, (replies) => {
         const round = replies.reduce(
           (before, [from, reply]) => onPrepareReply(before, five, from, reply, own),
@@ -112,8 +112,8 @@ describe('a Paxos round', () => {
     );
   });
 
-  it('collects votes like a reference model', () => {
-    fc.assert(
+  it('collects votes like a reference model', async () => {
+    await fc.assert(
       fc.property(acceptReplies, (replies) => {
         const round = replies.reduce(
           (before, [from, reply]) => onAcceptReply(before, five, from, reply),

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   AcceptRequest,
   AcceptResponse,
@@ -75,8 +75,8 @@ describe('the Paxos wire format', () => {
     message: MessageFns<Message>,
     bodies: fc.Arbitrary<Body>,
   ) =>
-    it(`survives a round trip of ${name}`, () => {
-      fc.assert(
+    it(`survives a round trip of ${name}`, async () => {
+      await fc.assert(
         fc.property(bodies, (body) => {
           const bytes = message.encode(codec.write({ header, body })).finish();
           expect(codec.read(message.decode(bytes))).to.deep.equal({ header, body });

@@ -1,4 +1,5 @@
-import ts from 'typescript';
+import * as ast from 'typescript/ast';
+import * as ts from 'typescript/sync';
 
 /** A type without the names of its parts, which may change. A string is a primitive or a literal. */
 export type Type =
@@ -25,9 +26,10 @@ export const typesOfPrefix = 'types of ';
 
 /** Describes all that is reachable from the entry points. @param entryPoints the declaration file of each */
 export function describeDeclarations(entryPoints: ReadonlyMap<string, string>): Declarations {
-  const program = ts.createProgram([...entryPoints.values()], {
+  using compiler = new ts.API();
+  const program = compiler.createProgram([...entryPoints.values()], {
     module: ts.ModuleKind.NodeNext,
-    lib: ['lib.es2023.d.ts'],
+    lib: ['lib.es2026.d.ts'],
     types: ['node'],
     strict: true,
   });
@@ -41,10 +43,10 @@ const primitives = ts.TypeFlags.StringLike | ts.TypeFlags.NumberLike | ts.TypeFl
 class Describer {
   readonly shapes = new Map<string, Shape>();
   readonly #names = new Map<ts.Type, string>();
-  readonly #checker: ts.TypeChecker;
+  readonly #checker: ts.Checker;
 
   constructor(private readonly program: ts.Program) {
-    this.#checker = program.getTypeChecker();
+    this.#checker = program.getProject().checker;
   }
 
   addEntryPoint(name: string, file: string): void {
@@ -56,7 +58,7 @@ class Describer {
     const types: Record<string, Type> = {};
     for (const exported of checker.getExportsOfModule(module)) {
       const symbol = exported.flags & ts.SymbolFlags.Alias ? checker.getAliasedSymbol(exported) : exported;
-      const isTypeOnly = exported.declarations?.some(ts.isTypeOnlyExportDeclaration) ?? false;
+      const isTypeOnly = declarationsOf(exported).some(ast.isTypeOnlyExportDeclaration);
       if (symbol.flags & ts.SymbolFlags.Type)
         types[exported.name] = this.#describe(checker.getDeclaredTypeOfSymbol(symbol), exported.name);
       if (symbol.flags & ts.SymbolFlags.Value && !isTypeOnly)
@@ -70,22 +72,24 @@ class Describer {
     const checker = this.#checker;
     if (type.flags & ts.TypeFlags.BooleanLike) return 'boolean';
     if (type.flags & (ts.TypeFlags.TypeParameter | ts.TypeFlags.Any)) return 'unknown';
-    if (type.isUnion()) return this.#union(type, type.aliasSymbol?.name ?? place);
+    if (type.isUnionType()) return this.#union(type, type.getAliasSymbol()?.name ?? place);
     // A brand does not exist at run time.
-    const branded = type.isIntersection() ? type.types.find(({ flags }) => flags & primitives) : undefined;
+    const branded = type.isIntersectionType()
+      ? type.getTypes().find(({ flags }) => flags & primitives)
+      : undefined;
     if (branded !== undefined) return this.#describe(branded, place);
     if (!(type.flags & ts.TypeFlags.StructuredType)) return checker.typeToString(type);
     const library = this.#libraryName(type);
     if (library !== undefined) {
-      const of = isReference(type) && !binary.has(library) ? checker.getTypeArguments(type) : [];
+      const of = ts.isTypeReference(type) && !binary.has(library) ? checker.getTypeArguments(type) : [];
       return { library, of: of.map((argument) => this.#describe(argument, place)) };
     }
     const calls = type.getCallSignatures().map((signature) => this.#signature(signature, place));
     return calls.length > 0 ? unionOf(calls) : { shape: this.#shape(type, place) };
   }
 
-  #union({ types }: ts.UnionType, place: string): Type {
-    const described = types.map((member) => this.#describe(member, place));
+  #union(union: ts.UnionType, place: string): Type {
+    const described = union.getTypes().map((member) => this.#describe(member, place));
     return unionOf([...new Map(described.map((member) => [JSON.stringify(member), member])).values()]);
   }
 
@@ -93,16 +97,19 @@ class Describer {
   #libraryName(type: ts.Type): string | undefined {
     if (this.#checker.isTupleType(type)) return 'Tuple';
     const symbol = type.getSymbol();
-    const file = symbol?.declarations?.[0]?.getSourceFile().fileName;
+    const file = symbol?.declarations[0]?.path;
     if (symbol === undefined || symbol.name === '__type' || !file?.includes('/node_modules/'))
       return undefined;
     return symbol.name.replace(/^Readonly/, '');
   }
 
   #signature(signature: ts.Signature, place: string): Signature {
-    const { parameters } = signature;
-    const isOptional = ({ valueDeclaration: node }: ts.Symbol) =>
-      node !== undefined && ts.isParameter(node) && (node.questionToken ?? node.dotDotDotToken) !== undefined;
+    const parameters = signature.getParameters();
+    const isOptional = (parameter: ts.Symbol) =>
+      declarationsOf(parameter).some(
+        (node) =>
+          ast.isParameterDeclaration(node) && (node.questionToken ?? node.dotDotDotToken) !== undefined,
+      );
     return {
       parameters: parameters.map((parameter) =>
         this.#describe(this.#checker.getTypeOfSymbol(parameter), `${place}(${parameter.name})`),
@@ -133,7 +140,7 @@ class Describer {
   }
 
   #newName(type: ts.Type, place: string): string {
-    const own = (type.aliasSymbol ?? type.getSymbol())?.name ?? '__type';
+    const own = (type.getAliasSymbol() ?? type.getSymbol())?.name ?? '__type';
     const plain = /^(__type|Pick|Omit|Partial|Readonly|Required|Record)$/.test(own) ? place : own;
     const wanted = type.getConstructSignatures().length > 0 ? `typeof ${plain}` : plain;
     let name = wanted;
@@ -146,11 +153,15 @@ const binary = new Set(['Uint8Array', 'Buffer']);
 
 const unionOf = (union: readonly Type[]): Type => (union.length === 1 ? union[0]! : { union });
 
-const isReference = (type: ts.Type): type is ts.TypeReference => 'target' in type;
+const declarationsOf = (symbol: ts.Symbol) => symbol.declarations.map((handle) => handle.resolve()!);
 
-function isOwnAndPublic({ name, declarations: [declaration] = [] }: ts.Symbol): boolean {
+function isOwnAndPublic({ name, declarations: [declaration] }: ts.Symbol): boolean {
   if (name.startsWith('#') || name === 'prototype') return false;
   if (declaration === undefined) return true;
-  if (declaration.getSourceFile().fileName.includes('/node_modules/')) return false;
-  return (ts.getCombinedModifierFlags(declaration) & ts.ModifierFlags.NonPublicAccessibilityModifier) === 0;
+  if (declaration.path.includes('/node_modules/')) return false;
+  return (
+    (ast.getCombinedModifierFlags(declaration.resolve()!) &
+      ts.ModifierFlags.NonPublicAccessibilityModifier) ===
+    0
+  );
 }

@@ -141,7 +141,7 @@ describe('the packages, installed outside the checkout', function () {
       it('works in strict TypeScript, with await using', async () => {
         const flags =
           '--strict --exactOptionalPropertyTypes --module node16 --target es2022 --lib es2022'.split(' ');
-        await node(resolve('node_modules/@typescript/native/bin/tsc'), ...flags, 'typed.mts', 'typed.cts');
+        await node(resolve('node_modules/typescript/bin/tsc'), ...flags, 'typed.mts', 'typed.cts');
         for (const file of ['typed.mjs', 'typed.cjs']) expect(await node(file)).to.equal('works\n');
       });
 

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { PeerRecords, pinRecord, recordedPeers } from '../../../src/replica/membership/peer-records.js';
 import type { Header } from '../../../src/replicated-log/header.js';
 import { incarnation, replicaId } from '../../../src/replicated-log/ids.js';
@@ -169,8 +169,8 @@ describe('peer records', () => {
     { maxLength: 40 },
   );
 
-  it('restore the same values from the history and from one complete set of records', () => {
-    fc.assert(
+  it('restore the same values from the history and from one complete set of records', async () => {
+    await fc.assert(
       fc.property(randomSteps, (steps) => {
         const recorder = new Recorder(registryFrom());
         let repeated: readonly LogRecord[] = [];

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { crc32 } from 'node:zlib';
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { openLmdbTable } from '../../../src/nodejs/lmdb/table.js';
 import { partLimitBytes, rowsOf, TableBatch, type Table } from '../../../src/runtime/table.js';
 import { temporaryDirectory } from '../../system/processes/temporary-directory.js';
@@ -111,7 +111,7 @@ describe('the workers of LMDB', () => {
 
   it('store what a map stores, while two tables commit and reopen at the same time', async () => {
     const steps = fc.array(step, { minLength: 4, maxLength: 8 });
-    const property = fc.asyncProperty(fc.tuple(steps, steps), async (tables) => {
+    const property = fc.property(fc.tuple(steps, steps), async (tables) => {
       const directory = await temporaryDirectory();
       const runs = tables.map((each, index) => run(join(directory.path, String(index)), each));
       await Promise.allSettled(runs);

@@ -27,9 +27,7 @@ describe('a table', () => {
       const installation = join(directory.path, name);
       await symlink(resolve('.'), installation);
       const module = join(installation, 'build/src/nodejs/lmdb/database.js');
-      // Node.js 22.12 alone calls it experimental to require an ES module.
-      const quiet = '--disable-warning=ExperimentalWarning';
-      const flags = [quiet, '--preserve-symlinks', '--input-type=module', '--eval', script, module];
+      const flags = ['--preserve-symlinks', '--input-type=module', '--eval', script, module];
       const { stdout, stderr } = spawnSync(process.execPath, flags, { encoding: 'utf8' });
       expect(stdout + stderr, name).to.equal('loaded\n');
     }

@@ -1,6 +1,6 @@
 import { BinaryReader, WireType } from '@bufbuild/protobuf/wire';
 import { once } from 'node:events';
-import { createServer } from 'node:http';
+import { createServer, type IncomingHttpHeaders } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 
@@ -28,20 +28,32 @@ const spanOf = (bytes: Buffer) => ({
   bytes,
 });
 
+/** The attributes of the resources in an `ExportTraceServiceRequest`, which must be strings. */
+function resourceAttributesOf(body: Buffer): Record<string, string> {
+  const pairs = fields(body, 1)
+    .flatMap((spans) => fields(spans, 1))
+    .flatMap((resource) => fields(resource, 1));
+  return Object.fromEntries(
+    pairs.map((pair) => [String(fields(pair, 1)[0]), String(fields(fields(pair, 2)[0]!, 1)[0])]),
+  );
+}
+
 /** Receives OTLP over HTTP on a free port. */
 export async function startOtlpReceiver() {
   const spans: ReceivedSpan[] = [];
+  const exports: { headers: IncomingHttpHeaders; attributes: Record<string, string> }[] = [];
   const type = 'application/x-protobuf';
   const server = createServer((request, response) => {
     const receive = (body: Buffer) => {
       const isOtlp = request.url === '/v1/traces' && request.headers['content-type'] === type;
       const scopes = isOtlp ? fields(body, 1).flatMap((resource) => fields(resource, 2)) : [];
       spans.push(...scopes.flatMap((scope) => fields(scope, 2)).map(spanOf));
+      exports.push({ headers: request.headers, attributes: resourceAttributesOf(body) });
       response.writeHead(isOtlp ? 200 : 404, { 'content-type': type }).end();
     };
     buffer(request).then(receive, () => response.destroy());
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const endpoint = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
-  return { endpoint, spans, close: () => server.close().closeAllConnections() };
+  return { endpoint, spans, exports, close: () => server.close().closeAllConnections() };
 }

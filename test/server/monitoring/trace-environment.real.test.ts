@@ -4,6 +4,7 @@ import { freePorts } from '../../support/free-ports.js';
 import { hangLimitMs } from '../../support/run-settings.js';
 import { silentLogger } from '../../../src/runtime/logger.js';
 import { Monitoring } from '../../../src/server/monitoring/monitoring.js';
+import { exportingProvider } from '../../../src/server/monitoring/trace-export.js';
 import { until } from '../../support/until.js';
 import { killCommands, RunningCommand } from '../../system/processes/command.js';
 import { startOtlpReceiver } from './otlp-receiver.js';
@@ -54,6 +55,25 @@ describe('the variables of OpenTelemetry', () => {
     expect(await traced({ OTEL_SDK_DISABLED: 'TRUE' }, 1)).to.deep.equal([]);
     expect(await traced({ OTEL_TRACES_EXPORTER: 'none' }, 1)).to.deep.equal([]);
     expect(await traced({ OTEL_SDK_DISABLED: 'false' }, 1)).to.deep.equal(['sampled', 'root']);
+  });
+
+  it('set headers, the service name and resource attributes', async () => {
+    const variables = {
+      OTEL_EXPORTER_OTLP_HEADERS: 'x-tenant=shop',
+      OTEL_SERVICE_NAME: 'orders',
+      OTEL_RESOURCE_ATTRIBUTES: 'service.name=overridden,zone=north',
+    };
+    Object.assign(process.env, variables);
+    try {
+      const provider = exportingProvider(receiver.endpoint, 'replica', silentLogger);
+      provider.getTracer('test').startSpan('call').end();
+      await provider.shutdown();
+    } finally {
+      for (const name of Object.keys(variables)) Reflect.deleteProperty(process.env, name);
+    }
+    expect(receiver.exports).to.have.length(1);
+    expect(receiver.exports[0]!.headers).to.include({ 'x-tenant': 'shop' });
+    expect(receiver.exports[0]!.attributes).to.include({ 'service.name': 'orders', zone: 'north' });
   });
 
   for (const [sampler, argument, expected] of [

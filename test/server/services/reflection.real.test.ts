@@ -74,7 +74,7 @@ describe('server reflection', () => {
       const responses: ServerReflectionResponse[] = [];
       const stream = client.serverReflectionInfo({ deadline: Date.now() + hangLimitMs });
       stream.on('data', (response: ServerReflectionResponse) => responses.push(response));
-      stream.on('error', (error) => {
+      stream.on('error', (error: Error) => {
         client.close();
         reject(error);
       });

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { KeySet } from '../../../src/state/auth/key-set.js';
 import { endOf, oneKey, unlimited, withPrefix, type KeyRange } from '../../../src/state/mvcc/key-range.js';
 
@@ -16,8 +16,8 @@ const includes = (outer: KeyRange, key: string): boolean => {
 };
 
 describe('a set of keys', () => {
-  it('covers a key exactly if one of its ranges contains the key', () => {
-    fc.assert(
+  it('covers a key exactly if one of its ranges contains the key', async () => {
+    await fc.assert(
       fc.property(fc.array(range, { maxLength: 4 }), fc.constantFrom(...keys), (ranges, key) => {
         expect(new KeySet(ranges).covers(oneKey(key))).to.equal(ranges.some((one) => includes(one, key)));
       }),

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { digestOf } from '../../../src/state/digest/digest.js';
 import { Hasher, HashSum, type Hash64 } from '../../../src/runtime/hash.js';
 import { appendText, hashText, sliceEnd } from '../../../src/state/texts/hashed-text.js';
@@ -28,8 +28,8 @@ const hashOf = (text: string) => wordsOf(new Hasher().text(text).finish());
 const bitsSet = (word: number): number => (word >>> 0).toString(2).replaceAll('0', '').length;
 
 describe('Hasher', () => {
-  it('does not depend on how a text is split', () => {
-    fc.assert(
+  it('does not depend on how a text is split', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.string({ unit: 'binary' })), (texts) => {
         const hash = new Hasher();
         for (const text of texts) hash.text(text);
@@ -38,8 +38,8 @@ describe('Hasher', () => {
     );
   });
 
-  it('continues with appended text', () => {
-    fc.assert(
+  it('continues with appended text', async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: 'grapheme' }), fc.string({ unit: 'grapheme' }), (text, suffix) => {
         expect(appendText(hashText(text), suffix)).to.deep.equal(hashText(text + suffix));
         expect(hashText(text).bytes).to.equal(Buffer.byteLength(text));
@@ -105,8 +105,8 @@ describe('sliceEnd', () => {
 });
 
 describe('the digest of the state', () => {
-  it('equals the digest that the reference computes from scratch, after every command of random logs', () => {
-    fc.assert(
+  it('equals the digest that the reference computes from scratch, after every command of random logs', async () => {
+    await fc.assert(
       fc.property(logsWithDuplicates, fc.constantFrom(1, 2, 3), (log, initialStateVersion) => {
         const machine = smallMachine({ initialStateVersion });
         const reference = new ReferenceState(smallParameters, initialStateVersion);
@@ -123,8 +123,8 @@ describe('the digest of the state', () => {
     );
   });
 
-  it('has a hash of the membership from state version 5 on', () => {
-    fc.assert(
+  it('has a hash of the membership from state version 5 on', async () => {
+    await fc.assert(
       fc.property(logsWithDuplicates, fc.constantFrom(5, 15, 16), (log, initialStateVersion) => {
         const machine = smallMachine({ initialStateVersion });
         const reference = new ReferenceState(smallParameters, initialStateVersion);
@@ -139,8 +139,8 @@ describe('the digest of the state', () => {
     );
   });
 
-  it('does not depend on when it is computed', () => {
-    fc.assert(
+  it('does not depend on when it is computed', async () => {
+    await fc.assert(
       fc.property(logsWithDuplicates, (log) => {
         const [often, once] = [smallMachine(), smallMachine()];
         for (const command of log) {

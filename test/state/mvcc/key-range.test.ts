@@ -1,11 +1,11 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { endOf, withPrefix } from '../../../src/state/mvcc/key-range.js';
 
 const bytes = fc.uint8Array({ maxLength: 4 }).map((array) => Buffer.from(array).toString('latin1'));
 
 describe('the range of a prefix', () => {
-  it('has the keys that begin with it, and no other', () => {
+  it('has the keys that begin with it, and no other', async () => {
     const examples: [string, string][] = [
       ['', ''],
       ['a', 'b'],
@@ -13,7 +13,7 @@ describe('the range of a prefix', () => {
       ['a\xff', 'b'],
       ['\xff\xff', '\xff\xff\xff'],
     ];
-    fc.assert(
+    await fc.assert(
       fc.property(bytes, bytes, (prefix, key) => {
         const range = withPrefix(prefix);
         const end = endOf(range);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect } from 'chai';
 import { ReferenceStore } from '../../../src/check/versioned/reference-store.js';
 import { HashSum } from '../../../src/runtime/hash.js';
@@ -132,9 +132,9 @@ function compare(store: VersionedStore, reference: ReferenceStore): void {
 }
 
 describe('VersionedStore', () => {
-  it('agrees with the reference for random operations, also when it is restored between them', () => {
+  it('agrees with the reference for random operations, also when it is restored between them', async () => {
     const outcomes = new Set<string>();
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(steps, { maxLength: 25 }), fc.constantFrom(1, 2000, 1e9), (log, limitBytes) => {
         let store = emptyStore(limitsOf(limitBytes));
         let other = emptyStore(limitsOf(limitBytes));
@@ -168,9 +168,9 @@ describe('VersionedStore', () => {
     ]);
   });
 
-  it('keeps keys and leases but no history when its revision is bumped, and agrees with the reference afterwards', () => {
+  it('keeps keys and leases but no history when its revision is bumped, and agrees with the reference afterwards', async () => {
     const logs = fc.array(steps, { maxLength: 15 });
-    fc.assert(
+    await fc.assert(
       fc.property(logs, fc.constantFrom(1, 1e9, 2 ** 51), logs, (before, bump, after) => {
         let store = emptyStore(limitsOf(1e9));
         const reference = new ReferenceStore();
@@ -218,8 +218,8 @@ describe('VersionedStore', () => {
     expect(before).to.have.lengthOf(3001);
   });
 
-  it('hashes appended bytes like the whole value', () => {
-    fc.assert(
+  it('hashes appended bytes like the whole value', async () => {
+    await fc.assert(
       fc.property(values, values, (one, other) => {
         expect(appendBytes(hashBytes(one), other)).to.deep.equal(hashBytes(one + other));
       }),

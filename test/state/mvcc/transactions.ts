@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { KeyRange } from '../../../src/state/mvcc/key-range.js';
 import type { Compare, Transaction, TransactionOperation } from '../../../src/state/mvcc/transaction.js';
 import type { LeaseId } from '../../../src/state/mvcc/version.js';

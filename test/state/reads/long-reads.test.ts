@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect } from 'chai';
 import { evaluateInSlices, readsRanges, replyInSlices } from '../../../src/state/reads/long-reads.js';
 import { evaluate } from '../../../src/state/mvcc/evaluator.js';
@@ -19,24 +19,21 @@ const onlyReads = ({ compares, success, failure }: Transaction): Transaction => 
 describe('the ranges of a transaction', () => {
   it('have the same results in slices as at once', async () => {
     const clock = new FakeClock();
-    const property = fc.asyncProperty(
-      fc.array(transactions, { minLength: 5, maxLength: 20 }),
-      async (log) => {
-        const store = emptyStore({ historyBytes: 1000, chunkBytes: 200 });
-        for (const transaction of log) {
-          const reads = onlyReads(transaction);
-          const evaluated = evaluate(store, reads);
-          expect(await evaluateInSlices(store, reads, clock)).to.deep.equal(
-            typeof evaluated === 'string' ? evaluated : replyOf(store, reads, evaluated),
-          );
-          const outcome = transact(store, transaction);
-          if (typeof outcome === 'string') continue;
-          expect(await replyInSlices(store, transaction, outcome, clock)).to.deep.equal(
-            replyOf(store, transaction, outcome),
-          );
-        }
-      },
-    );
+    const property = fc.property(fc.array(transactions, { minLength: 5, maxLength: 20 }), async (log) => {
+      const store = emptyStore({ historyBytes: 1000, chunkBytes: 200 });
+      for (const transaction of log) {
+        const reads = onlyReads(transaction);
+        const evaluated = evaluate(store, reads);
+        expect(await evaluateInSlices(store, reads, clock)).to.deep.equal(
+          typeof evaluated === 'string' ? evaluated : replyOf(store, reads, evaluated),
+        );
+        const outcome = transact(store, transaction);
+        if (typeof outcome === 'string') continue;
+        expect(await replyInSlices(store, transaction, outcome, clock)).to.deep.equal(
+          replyOf(store, transaction, outcome),
+        );
+      }
+    });
     await fc.assert(property, { numRuns: 50 });
   });
 

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { SequenceWindow } from '../../../src/state/sessions/client-session.js';
 import { rejection } from '../../support/rejection.js';
 
@@ -66,9 +66,9 @@ describe('SequenceWindow', () => {
     expect(window.take()).to.equal(5);
   });
 
-  it('agrees with the reference for random events', () => {
+  it('agrees with the reference for random events', async () => {
     const events = fc.array(fc.option(fc.nat({ max: 30 }), { nil: undefined }), { maxLength: 80 });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.integer({ min: 1, max: 6 }), events, (size, steps) => {
         const window = new SequenceWindow(size);
         const reference = new ReferenceWindow(size);

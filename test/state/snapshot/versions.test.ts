@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { VersionFragment, VersionsContent } from '../../../src/state/snapshot/format.js';
 import { decodeVersions, encodeVersions } from '../../../src/state/snapshot/versions.js';
 import { decodeGenerically, encodeGenerically } from '../../../src/state/snapshot/wire.js';
@@ -30,9 +30,9 @@ const contents: fc.Arbitrary<VersionsContent> = fc.record({
 });
 
 describe('the encoding of versions', () => {
-  it('is that of the generated code', () => {
+  it('is that of the generated code', async () => {
     let known = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(contents, (content) => {
         const expected = encodeGenerically(content);
         expect(decodeGenerically(expected)).to.deep.equal(content);
@@ -47,9 +47,9 @@ describe('the encoding of versions', () => {
     expect(known).to.be.above(250);
   });
 
-  it('is never decoded unlike generated code if bytes change', () => {
+  it('is never decoded unlike generated code if bytes change', async () => {
     let decoded = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(contents, fc.nat(), fc.nat({ max: 255 }), (content, at, byte) => {
         const changed = Uint8Array.from(encodeGenerically(content));
         changed[at % changed.length] = byte;

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { encodeCommand } from '../../../src/state/codec/command.js';
 import { defaultSessionParameters, valueLimitBytes } from '../../../src/state/limits.js';
 import { stateVersions } from '../../../src/state/versions.js';
@@ -58,8 +58,8 @@ const largeState = (): KeyValueStateMachine => {
 };
 
 describe('a snapshot of the key/value state', () => {
-  it('contains the state at its creation, although commands are applied while it is written', () => {
-    fc.assert(
+  it('contains the state at its creation, although commands are applied while it is written', async () => {
+    await fc.assert(
       fc.property(logWithCut, ({ before, after }) => {
         const [machine, fresh] = [smallMachine(), smallMachine()];
         applyEach(machine, before);
@@ -82,8 +82,8 @@ describe('a snapshot of the key/value state', () => {
     );
   });
 
-  it('does not change the state', () => {
-    fc.assert(
+  it('does not change the state', async () => {
+    await fc.assert(
       fc.property(logsWithDuplicates, (log) => {
         const [watched, left] = [smallMachine(), smallMachine()];
         const results = log.map((command) => {
@@ -96,8 +96,8 @@ describe('a snapshot of the key/value state', () => {
     );
   });
 
-  it('continues after the installation with the same results, digests and sessions', () => {
-    fc.assert(
+  it('continues after the installation with the same results, digests and sessions', async () => {
+    await fc.assert(
       fc.property(logWithCut, ({ before, after }) => {
         const [all, installed] = [smallMachine(), smallMachine()];
         applyEach(all, before);

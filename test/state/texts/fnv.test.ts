@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { chainHash } from '../../../src/state/texts/fnv.js';
 import { chainedHash, fnv1a } from '../../support/reference-fnv.js';
 
@@ -21,9 +21,9 @@ describe('chainHash', () => {
     }
   });
 
-  it('covers the bytes of the previous value and then those of the new one', () => {
+  it('covers the bytes of the previous value and then those of the new one', async () => {
     expect(chainHash('foo', 'bar')).to.equal(chainHash('', 'foobar'));
-    fc.assert(
+    await fc.assert(
       fc.property(texts, texts, (previous, next) => {
         expect(chainHash(previous, next)).to.equal(chainedHash(previous, next));
       }),

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { seededRandom, type Random } from '../../../src/runtime/random.js';
 import { SimulatedDisk } from '../../../src/sim/disk/disk.js';
 import { foldHardState, initialHardState } from '../../../src/storage/wal/hard-state.js';
@@ -176,7 +176,7 @@ describe('a write-ahead log after random operations and crashes', () => {
   it('contains all acknowledged appends, complete and in order, and no other records', async () => {
     let frames = 0;
     await fc.assert(
-      fc.asyncProperty(fc.noShrink(fc.integer()), async (seed) => {
+      fc.property(fc.noShrink(fc.integer()), async (seed) => {
         frames += await runWithCrashes(seed);
       }),
       { numRuns: 150 },

@@ -10,9 +10,9 @@ import { debian13, pathOf, upstreamNode } from './programs.js';
 import { outputOf, serve, serveLine, serveWithTls, stateFilesIn } from './session.js';
 
 /** Returns the command that runs an arm64 program with the libraries of Debian 13. The kernel needs no binfmt handler for it. */
-function emulatorOf(machine: Machine): { qemu: string; root: string } {
-  const root = machine.add(debian13('arm64', ['nodejs', 'libatomic1']));
-  return { qemu: `${pathOf('qemu-aarch64-static')} -L ${root}`, root };
+function emulatorOf(machine: Machine): string {
+  const root = machine.add(debian13('arm64', ['libstdc++6', 'libatomic1']));
+  return `${pathOf('qemu-aarch64-static')} -L ${root}`;
 }
 
 /** Builds the archive without any other tool, and returns the folder into which it is unpacked. */
@@ -56,8 +56,7 @@ async function handOn(machine: Machine, directory: string, client: string, serve
 
 export function armRows(): void {
   row('arm64', async (machine) => {
-    const { qemu, root } = emulatorOf(machine);
-    const node = `${qemu} ${root}/usr/bin/node`;
+    const node = `${emulatorOf(machine)} ${machine.add(upstreamNode('26.15.1', 'arm64'))}/bin/node`;
     expect((await machine.run(`${node} --print process.arch`)).stdout).to.equal('arm64\n');
     await machine.run('make build');
     await machine.run('npm ci --ignore-scripts --omit=dev --cpu=arm64');
@@ -70,7 +69,7 @@ export function armRows(): void {
     const x64 = `${await unpackedArchive(machine, 'x64', 'amd64')}/synod`;
     const tree = await unpackedArchive(machine, 'arm64', 'arm64');
     // The launcher would need a binfmt handler.
-    const arm64 = `${emulatorOf(machine).qemu} ${tree}/lib/node/bin/node ${tree}/lib/synod/build/src/cli/main.js`;
+    const arm64 = `${emulatorOf(machine)} ${tree}/lib/node/bin/node ${tree}/lib/synod/build/src/cli/main.js`;
     await handOn(machine, 'data-arm64', x64, [arm64, x64]);
     await handOn(machine, 'data-x64', x64, [x64, arm64]);
   });

@@ -7,65 +7,51 @@ import { until } from '../../support/until.js';
 import { armRows } from './arm64.js';
 import { habits } from './habits.js';
 import { expectKnownRows, row, type Machine } from './machine.js';
-import { debian13, upstreamNode } from './programs.js';
-import { makeTest, shortForm, startLimitMs } from './session.js';
+import { upstreamNode } from './programs.js';
+import { makeTest, serveWithTls, shortForm, startLimitMs } from './session.js';
+
+const nodeOf = (machine: Machine, version: string): string =>
+  join(machine.add(upstreamNode(version)), 'bin/node');
 
 async function useNode(machine: Machine, version: string): Promise<void> {
-  machine.link('node', join(machine.add(upstreamNode(version)), 'bin/node'));
+  machine.link('node', nodeOf(machine, version));
   expect((await machine.run('node --version')).stdout).to.equal(`v${version}\n`);
 }
 
-const newestOfLines = ['20.20.2', '22.24.0', '24.24.0', '26.15.1'];
-const oldestOfLines = ['20.19.0', '22.12.0', '24.0.0', '26.0.0'];
-/** The builds above have libuv 1.46, 1.49.1 and 1.50 to 1.52. These add 1.49.2 and 1.48, and the lines without long-term support. */
-const inBetween = ['22.16.0', '23.0.0', '25.9.0'];
+const newest = '26.15.1';
 
 describe('a fresh copy', () => {
   before(expectKnownRows);
 
   describe('serves on another Node.js:', () => {
-    for (const version of [...oldestOfLines, ...inBetween, ...newestOfLines].sort())
+    for (const version of ['26.0.0', newest])
       row(`node-${version}`, async (machine) => {
         await useNode(machine, version);
         await shortForm(machine);
       });
-
-    row('debian-13', async (machine) => {
-      const root = machine.add(
-        debian13('amd64', ['nodejs', 'npm', 'make', 'dash', 'bash', 'coreutils', 'findutils', 'sed']),
-      );
-      await machine.enter(['--mount'], `mount --bind '${root}/usr' /usr`);
-      machine.variables['PATH'] = '/usr/bin';
-      expect((await machine.run('node --print process.versions.uv')).stdout).to.match(/^1\.50\./);
-      await shortForm(machine);
-    });
   });
 
-  describe('names the supported versions first:', () => {
-    async function expectRefusal(machine: Machine, line: string, version: string): Promise<void> {
-      const { exit, stdout, stderr } = await machine.start(line).exited;
-      expect(exit).to.equal(2);
-      expect(stdout).to.equal('');
-      expect(stderr.replace(/^make: .*\n/m, '')).to.equal(
-        `Synod needs Node.js 22.12 or later, or 20.19 or a later 20.x, and this is ${version}.\n`,
-      );
-      expect(existsSync(join(machine.checkout, 'node_modules'))).to.equal(false);
-    }
+  describe('names the required version, and has a client that works, on an older Node.js:', () => {
+    const reason = (version: string): string => `Synod needs Node.js 26 or later, and this is ${version}`;
 
-    row('node-18.20.8', async (machine) => {
-      await useNode(machine, '18.20.8');
-      for (const line of ['make test', 'make run', './synod version'])
-        await expectRefusal(machine, line, '18.20.8');
-    });
-
-    row('node-22.11.0', async (machine) => {
-      await useNode(machine, '22.11.0');
-      await expectRefusal(machine, 'make test', '22.11.0');
-      await shortForm(machine);
-      // npm has left out the tools that do not support the old version.
-      await useNode(machine, '22.12.0');
-      await machine.run('make test TEST=tidy');
-    });
+    for (const version of ['20.19.0', '22.24.0', '24.24.0'])
+      row(`node-${version}`, async (machine) => {
+        await useNode(machine, version);
+        for (const line of ['make test', 'make run', './synod version']) {
+          const { exit, stdout, stderr } = await machine.start(line).exited;
+          expect([exit, stdout]).to.deep.equal([2, '']);
+          expect(stderr.replace(/^make: .*\n/m, '')).to.equal(`${reason(version)}.\n`);
+          expect(existsSync(join(machine.checkout, 'node_modules'))).to.equal(false);
+        }
+        const older = nodeOf(machine, version);
+        await useNode(machine, newest);
+        await machine.run('make build');
+        for (const command of ['synod', 'viewd', 'pbd', 'pbc']) {
+          const { exit, stderr } = await machine.start(`${older} build/bin/${command} --help`).exited;
+          expect([exit, stderr]).to.deep.equal([64, `synod: ${reason(version)}\n`]);
+        }
+        await serveWithTls(machine, older);
+      });
   });
 
   describe('serves with a habit of its user:', () => {
@@ -154,11 +140,10 @@ describe('a fresh copy', () => {
   describe('serves under emulation:', armRows);
 
   describe('passes make test:', () => {
-    for (const version of newestOfLines)
-      row(`test-${version.split('.')[0]}`, async (machine) => {
-        await useNode(machine, version);
-        await makeTest(machine);
-      });
+    row('test-26', async (machine) => {
+      await useNode(machine, '26.0.0');
+      await makeTest(machine);
+    });
 
     row('test-habits', async (machine) => {
       const names = [

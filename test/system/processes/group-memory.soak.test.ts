@@ -161,7 +161,7 @@ describe('reads of other groups, at replicas with a heap of 256 MiB', function (
   it('pass one long value on to 700 watches', async () => {
     const counts = { created: 0, events: 0 };
     let broken: Error | undefined;
-    const stream = clients[0]!.watch().on('error', (error) => (broken = error));
+    const stream = clients[0]!.watch().on('error', (error: Error) => (broken = error));
     stream.on('data', ({ created, events }: WatchResponse) => {
       counts.created += Number(created);
       counts.events += events.length;

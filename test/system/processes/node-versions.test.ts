@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { Clerk } from '../../../src/client/index.js';
 import { peerAddressOf } from '../../../src/server/addresses.js';
@@ -41,9 +42,15 @@ describe('the command on a version of Node.js outside the tested ones', () => {
     expect((await new TestProcess(words, environment).exited).exit).to.equal(0);
   });
 
-  it('issues certificates on an old one, which cannot require an ES module', async () => {
-    const environment = { NODE_OPTIONS: '--no-experimental-require-module' };
-    const { exit, stderr } = await runCommand(['certs', join(directory.path, 'tls')], { environment });
-    expect([exit, stderr]).to.deep.equal([0, '']);
+  it('names the required version on an old one, and does nothing', async () => {
+    const pretend = `Object.defineProperty(process.versions, 'node', { value: '25.9.0' })`;
+    const environment = { NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(pretend)}` };
+    const folder = join(directory.path, 'tls');
+    const { exit, stderr } = await runCommand(['certs', folder], { environment });
+    expect([exit, stderr]).to.deep.equal([
+      64,
+      'synod: Synod needs Node.js 26 or later, and this is 25.9.0\n',
+    ]);
+    expect(existsSync(folder)).to.equal(false);
   });
 });

@@ -66,7 +66,7 @@ describe('NODE_DIR of make release', () => {
 
   beforeEach(async () => {
     directory = await temporaryDirectory();
-    write('package.json', JSON.stringify({ version: '1.0.0', engines: { node: '^20.19 || >=22.12' } }));
+    write('package.json', JSON.stringify({ version: '1.0.0', engines: { node: '>=26' } }));
     write('build/release/synod-last.tar.gz', '');
     write('a node/bin/node', good);
     write('a node/LICENSE', '');
@@ -103,9 +103,8 @@ describe('NODE_DIR of make release', () => {
     });
 
   for (const [major, minor] of [
-    [20, 18],
-    [21, 7],
-    [22, 11],
+    [20, 19],
+    [25, 9],
   ] as const)
     it(`must not have version ${major}.${minor}`, () => {
       writeVersion(major, minor);

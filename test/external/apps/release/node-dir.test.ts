@@ -10,7 +10,7 @@ import {
 import { guide, runOnNewMachine, serving } from './new-machine.js';
 import { tree as usualTree } from './tree.js';
 
-/** The oldest Node.js that Synod supports, and Debian's version of npm. */
+/** The oldest Node.js that Synod supports, and the newest npm. */
 const packages = resolve('build/apps/upstream/node_modules');
 const name = `synod-${version}-linux-amd64`;
 const otherArchive = `synod-${version}-linux-arm64.tar.gz`;
@@ -71,7 +71,7 @@ describe('the archive with a Node.js from NODE_DIR, built without Go', () => {
     const listed = readme.match(/\S+\.txt/g) ?? [];
     expect(readdirSync(`${tree}/licenses`)).to.have.members(['README.txt', ...listed]);
     expect(readme).not.to.include('conda');
-    expect(readFileSync(`${tree}/licenses/node.txt`, 'utf8')).to.match(/^==> Node.js 20\.19\.0 <==\n\n\S/);
+    expect(readFileSync(`${tree}/licenses/node.txt`, 'utf8')).to.match(/^==> Node.js 26\.0\.0 <==\n\n\S/);
   });
 
   it('has the same files of Synod and its dependencies as the usual archive', () => {
