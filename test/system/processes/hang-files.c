@@ -8,20 +8,20 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
-static int hangs(int fd) {
+static bool hangs(int fd) {
   char prefix[4096], link[64], path[4096];
   int control = open(getenv("HANG_FILE"), O_RDONLY);
-  if (control < 0) return 0;
+  if (control < 0) return false;
   ssize_t length = read(control, prefix, sizeof prefix);
   close(control);
   snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
   return length > 0 && readlink(link, path, sizeof path) >= length && memcmp(path, prefix, length) == 0;
 }
 
-#define WRAP(result, name, parameters, arguments)                \
-  result name parameters {                                       \
-    while (hangs(fd)) usleep(50000);                             \
-    return ((result(*) parameters)dlsym(RTLD_NEXT, #name))arguments; \
+#define WRAP(result, name, parameters, arguments)              \
+  result name parameters {                                     \
+    while (hangs(fd)) usleep(50'000);                          \
+    return ((typeof(name) *)dlsym(RTLD_NEXT, #name))arguments; \
   }
 
 WRAP(int, fsync, (int fd), (fd))

@@ -55,7 +55,7 @@ describe('replicas whose writes and syncs block', function () {
 
   before(async () => {
     directory = await temporaryDirectory();
-    execFileSync('cc', ['-shared', '-fPIC', '-o', pathOf('hang.so'), source, '-ldl']);
+    execFileSync('cc', ['-std=c23', '-shared', '-fPIC', '-o', pathOf('hang.so'), source, '-ldl']);
   });
   afterEach(async () => {
     await cluster.close();
