@@ -4,6 +4,12 @@
   <artifactId>interop</artifactId>
   <version>1</version>
   <dependencies>
+    <!-- The version that jetcd requires calls sun.misc.Unsafe, which makes Java print a warning. -->
+    <dependency>
+      <groupId>com.google.protobuf</groupId>
+      <artifactId>protobuf-java</artifactId>
+      <version>4.37.1</version>
+    </dependency>
     <dependency>
       <groupId>io.etcd</groupId>
       <artifactId>jetcd-core</artifactId>

@@ -11,10 +11,15 @@ import java.util.Arrays;
 import java.util.Collections;
 import java.util.List;
 import java.util.concurrent.TimeUnit;
+import java.util.logging.Level;
+import java.util.logging.Logger;
 import java.util.stream.IntStream;
 
 /** Uses a cluster through jetcd, while replicas may fail: Client ENDPOINTS PREFIX SECONDS. Prints what went wrong. */
 public final class Client {
+  // This logger reports at every start whether epoll is available. It loses its level unless a field holds it.
+  private static final Logger TCP_METRICS = Logger.getLogger("io.grpc.netty.TcpMetrics");
+
   private static ByteSequence bytes(String text) {
     return ByteSequence.from(text, UTF_8);
   }
@@ -62,6 +67,7 @@ public final class Client {
   }
 
   public static void main(String[] arguments) {
+    TCP_METRICS.setLevel(Level.WARNING);
     String[] endpoints =
         Arrays.stream(arguments[0].split(",")).map(address -> "http://" + address).toArray(String[]::new);
     try (var client = io.etcd.jetcd.Client.builder().endpoints(endpoints).interceptor(new RepeatWrites()).build()) {
