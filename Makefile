@@ -207,19 +207,20 @@ build/interop/.built: $(filter-out %.ts test/external/interop/package-tools/%,$(
 	cd test/external/interop/etcd && go build -o $(CURDIR)/build/interop/etcd/client . && \
 	  go build -o $(CURDIR)/build/interop/etcd/etcdctl go.etcd.io/etcd/etcdctl/v3
 	ln -sf ../../go/etcd ../../go/etcdutl $(@D)/etcd/
+	rm -rf $(@D)/java
 	mvn --quiet --file test/external/interop/java dependency:copy-dependencies -DoutputDirectory=$(CURDIR)/build/interop/java/lib
 	javac -cp 'build/interop/java/lib/*' -d build/interop/java/classes test/external/interop/java/src/*.java
 	GOBIN=$(CURDIR)/build/interop go install github.com/summerwind/h2spec/cmd/h2spec@v2.2.1+incompatible
-	GOBIN=$(CURDIR)/build/interop/grpc go install google.golang.org/grpc/interop/client@v1.85.0
-	python3 -m venv build/interop/venv
+	GOBIN=$(CURDIR)/build/interop/grpc go install google.golang.org/grpc/interop/client@v1.86.0
+	python3 -m venv --clear build/interop/venv
 	build/interop/venv/bin/$(PIP_INSTALL) test/external/interop/python/requirements.txt
 	@touch $@
 
-interop: build-tests build/interop/.built ## call clusters from other languages, and compare them with etcd; needs Go, Python 3, Maven, curl, nginx, haproxy and etcdctl 3.4
+interop: build-tests build/interop/.built ## call clusters from other languages, and compare them with etcd; needs Go, Python, Java, Maven, curl, nginx, haproxy and etcdctl 3.4
 	@$(call run_tests,$(MOCHA) --jobs 2,$(call tests_in,interop))
 
 build/apps/.built: test/external/apps/requirements.txt
-	python3 -m venv $(@D)/venv
+	python3 -m venv --clear $(@D)/venv
 	$(@D)/venv/bin/$(PIP_INSTALL) $<
 	@touch $@
 
