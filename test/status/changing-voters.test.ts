@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import { membersIn, membersText } from '../../src/cli/member/members.js';
+import { mainProblems } from '../../src/cli/status/table.js';
 import { membersOf } from '../../src/status/members.js';
 import type { ReachableStatus, VotersReport } from '../../src/status/report.js';
 import { summarize } from '../../src/status/summary.js';
@@ -46,5 +47,26 @@ describe('a change of the voters that is not settled', () => {
     const { state, detail } = summarize(reportsDuring(promotion, [1], false));
     expect(state).to.equal('no-majority');
     expect(detail).to.include('Only 1 of 2');
+  });
+});
+
+describe('a message that has arrived at the wrong replica', () => {
+  /** The problems while the last message of replica 2 to reach replica 4 was one for another replica. */
+  function problemsAfter(to: number, reports: ReachableStatus[]): string[] {
+    const refusal = `message for replica ${to} arrived at replica 4`;
+    const withRefusal = (report: ReachableStatus) => ({
+      ...report,
+      peers: report.peers.map((peer) => (peer.id === 2 ? { ...peer, refusal } : peer)),
+    });
+    return mainProblems(reports.map((report) => (report.id === 4 ? withRefusal(report) : report)));
+  }
+  const replaced = reportsDuring({ ids: [1, 2, 4], joining: [], leaving: [] });
+
+  it('is no problem if its receiver has been replaced', () => {
+    expect(problemsAfter(3, replaced)).to.deep.equal([]);
+  });
+
+  it('is a problem if its receiver is a member', () => {
+    expect(problemsAfter(1, replaced)).to.have.length(1);
   });
 });

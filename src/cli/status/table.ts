@@ -113,7 +113,10 @@ export function mainProblems(statuses: readonly EndpointStatus[]): string[] {
   const members = membersOf(statuses);
   const isExpected = (refusal: string): boolean => {
     const misdirected = misdirection(refusal);
-    return misdirected !== undefined && successorOf(misdirected.to, members)?.id === misdirected.at;
+    if (misdirected === undefined) return false;
+    const { to, at } = misdirected;
+    // The last rejection remains after the replacement, until the next message of its sender arrives.
+    return !members.some(({ id }) => id === to) || successorOf(to, members)?.id === at;
   };
   return statuses.flatMap((status) => {
     if (!status.reachable) return problemsOf(status);
