@@ -119,8 +119,11 @@ export function toCommandFailure(error: unknown): CommandFailure {
   if (isNoSpace(error)) return storageFailure(`${oneLine(errorMessage(error))}. ${diskFullRemedy}`);
   if (error instanceof CommanderError) {
     const message = oneLine(error.message).replace(/^error: /, '');
-    // The value can be a secret, as with etcdctl's --password.
-    return wrongUsage(message.replace(/^(unknown option '[^=]*)=.*'/, "$1'"));
+    // A value can be a secret, as with etcdctl's --password, and so can a superfluous argument.
+    const isExcess = error.code === 'commander.excessArguments';
+    return wrongUsage(
+      isExcess ? message.replace(/: .*/, '.') : message.replace(/^(unknown option '[^=]*)=.*'/, "$1'"),
+    );
   }
   return new CommandFailure({ kind: 'internal', message: `internal error: ${messageWithLocation(error)}` });
 }

@@ -43,6 +43,7 @@ describe('a secret in the wrong place', () => {
     ['--password-file', ['get', 'k', '--user', 'root', '--password-file', secret]],
     ["'--password'", ['get', 'k', `--password=${secret}`]],
     ['unknown option', ['get', 'k', pem]],
+    ['but got 2.', ['get', 'k', '--user', 'root', secret]],
     ['unknown flag', ['etcd', pem]],
     ['--from', ['migrate', '--from', `http://root:${secret}@localhost:1`]],
     ['simple or jwt', [...check, '--auth-token', secret]],
