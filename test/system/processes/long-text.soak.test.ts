@@ -4,6 +4,7 @@ import { KVService } from '../../../gen/etcdserverpb/rpc.js';
 import { KVServiceService } from '../../../gen/synod/kv/v1/kv.js';
 import { CallError } from '../../../src/rpc/call-error.js';
 import { unaryCall } from '../../../src/rpc/channel.js';
+import { peerAddressOf } from '../../../src/server/addresses.js';
 import { freePorts } from '../../support/free-ports.js';
 import { rejection } from '../../support/rejection.js';
 import { hangLimitFlags, runClient } from '../../support/run-client.js';
@@ -29,7 +30,7 @@ describe('a replica with a small heap, given long and repetitive requests', () =
       [
         'serve',
         '--id=1',
-        `--peers=1=${address}`,
+        `--peers=1=${peerAddressOf(address)}`,
         `--data-dir=${directory.path}/data`,
         '--quota-backend-bytes=4MiB',
       ],
