@@ -296,7 +296,7 @@ test-bench: build-tests build/go/.built ## check that each row of the benchmark 
 	$(BIN)/mocha build/test/tooling/bench/all-rows.soak.test.js
 
 typecheck: dependencies ## check the types
-	for project in . src/page/browser src/diagram/browser; do $(TSC) --noEmit -p $$project || exit; done
+	for project in . tsconfig.client.json src/page/browser src/diagram/browser; do $(TSC) --noEmit -p $$project || exit; done
 
 .PHONY: lint-patterns
 lint-patterns: dependencies

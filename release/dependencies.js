@@ -1,6 +1,6 @@
 // Installs the dependencies of Synod for the processor of the archive, which need not be that of this machine.
 //
-// npm 9.2 has no --cpu, --os or --libc, and settings of the user can override --omit=dev. So npm gets a manifest and a lock file that
+// Settings of the user can override flags such as --omit=dev. So npm gets a manifest and a lock file that
 // leave it no choice: they have no development dependencies, and each native addon fits either every machine or none.
 import { spawnSync } from 'node:child_process';
 import { existsSync, writeFileSync } from 'node:fs';

@@ -27,7 +27,6 @@ if { /bin/sh -c 'kill -HUP $$'; } 2> /dev/null; then export SYNOD_NOHUP=1; fi
 
 # The program can ignore SIGUSR1, which opens a debugger, only once it has loaded.
 case ${NODE_OPTIONS-} in *--inspect* | *--debug?port*) synod_flag= ;; *) synod_flag=--disable-sigusr1 ;; esac
-if [ -e "$synod_lib/node/lacks-disable-sigusr1" ]; then synod_flag=; fi
 
 # With exec, the replica keeps the process id that systemd or a container engine watches and signals.
 exec "$synod_lib/node/bin/node" $synod_flag "$synod_lib/synod/build/src/cli/main.js" $subcommand "$@"

@@ -16,7 +16,6 @@ import { jsonIn, noticeOf, ReleaseError } from './tools.js';
 
 /** The parts of glibc and of GCC's runtime. The archive takes only bin/node, so any other library would be missing. */
 const systemLibrary = /^(lib(c|m|dl|rt|pthread|stdc\+\+|gcc_s|atomic)\.so|ld-linux)/;
-const versionsWithDisableSigusr1 = '^22.14 || >=23.7';
 
 const unusable = (folder, problem) =>
   new ReleaseError(
@@ -81,7 +80,4 @@ export function copyUpstreamNode({ folder, version }, target) {
   copyFileSync(join(folder, 'bin/node'), join(target, 'bin/node'));
   chmodSync(join(target, 'bin/node'), 0o755);
   writeFileSync(join(target, 'LICENSES.txt'), noticeOf(`Node.js ${version}`, [join(folder, 'LICENSE')]));
-  // A copy of the launcher can outlive its archive, so it looks this up at each start.
-  if (!semver.satisfies(version, versionsWithDisableSigusr1))
-    writeFileSync(join(target, 'lacks-disable-sigusr1'), '');
 }

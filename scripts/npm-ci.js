@@ -19,7 +19,7 @@ export function reviewNpmLog(log) {
   const lines = log.split('\n').filter((line) => line !== '');
   const isUnpackError = (line) => line.includes('TAR_ENTRY_ERROR');
   for (const line of lines) if (!isUnpackError(line)) console.error(line);
-  // As root of a user namespace, npm 9 cannot set the owners of files, but writes them whole.
+  // As root of a user namespace, npm may be unable to set the owners of files, but writes them whole.
   const cause = lines
     .find((line) => isUnpackError(line) && !/, [fl]?chown\b/.test(line))
     ?.replace(/.*TAR_ENTRY_ERROR\s*/, '');

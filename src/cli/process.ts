@@ -1,5 +1,6 @@
 import { logVerbosity, setLogVerbosity } from '@grpc/grpc-js';
 import { ignoreStraySignals } from '../nodejs/process-defaults.js';
+import { nodeVersionProblem } from '../nodejs/version.js';
 import { describeSystemError, hasCode, Interruption } from '../runtime/errors.js';
 import { printable } from '../runtime/printable.js';
 import { exitCodes, interruptedExitCode, toCommandFailure, wrongUsage, type ExitCode } from './errors.js';
@@ -105,14 +106,10 @@ export async function runProcess(
     void exit(report(toCommandFailure(error), hasJsonFlag(commandLine), terminal));
   process.on('uncaughtException', fail);
   process.on('unhandledRejection', fail);
-  const { node } = process.versions;
-  if (Number.parseInt(node, 10) < oldestNodeLine)
-    fail(wrongUsage(`Synod needs Node.js ${oldestNodeLine} or later, and this is ${node}`));
-  else await exit(await run(commandLine, terminal));
+  const problem = nodeVersionProblem();
+  if (problem === undefined) await exit(await run(commandLine, terminal));
+  else fail(wrongUsage(problem));
 }
-
-/** npm only warns of the `engines` in package.json. */
-const oldestNodeLine = 26;
 
 /** Time for the reader of errors, and after a signal also for that of results, to take the last output. */
 const flushLimitMs = 300;

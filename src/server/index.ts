@@ -1,5 +1,7 @@
 /** `synod/server`: embeddable replicas, and the bare Paxos and OmniPaxos libraries. */
 
+import { nodeVersionProblem } from '../nodejs/version.js';
+
 export {
   startReplica,
   type JoinClusterOptions,
@@ -38,3 +40,7 @@ export { DirectoryInUse } from '../nodejs/directory-lock.js';
 export { DirectoryMismatch } from '../replica/directory/identity.js';
 export { ForeignCluster, RemovedFromCluster, UnknownIncarnation } from '../replica/membership/admission.js';
 export { StorageDamage, StorageFailure } from '../storage/errors.js';
+
+// An error would also stop the programs that import only the client from `synod`.
+const problem = nodeVersionProblem();
+if (problem !== undefined) process.emitWarning(problem);

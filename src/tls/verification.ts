@@ -53,7 +53,7 @@ function problemOf(
   return problem && `${subject} ${problem}`;
 }
 
-/** The certificate that the other side presented, which is not checked. Not `getPeerX509Certificate`: in Node.js 20, `getPeerCertificate` returns nothing after it. */
+/** The certificate that the other side presented, which is not checked. */
 export function certificateOf(socket: TLSSocket): X509Certificate | undefined {
   const raw = rawOf(socket.getPeerCertificate());
   return raw && new X509Certificate(raw);

@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { memoryLimitBytes } from '../../src/nodejs/memory.js';
 
-/** Sets the options after the start, because Node.js 20 does not know all of them. */
+/** Sets the options after the start, so that they do not limit the heap of the process. */
 async function usableHeapBytesWith(options: string) {
   const program = `
     import { usableHeapBytes } from '${import.meta.resolve('../../src/nodejs/memory.js')}';

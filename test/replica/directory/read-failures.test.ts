@@ -57,7 +57,7 @@ describe('a start at which an operation of the disk fails', () => {
 });
 
 describe('a start without enough memory', () => {
-  /** No machine has so many addresses. Node.js 20 rejects such a buffer before it allocates. */
+  /** No machine has so many addresses. */
   const hugeBytes = 2 ** 52;
   const allocations = {
     'V8 allocates': () => Buffer.from(new ArrayBuffer(hugeBytes)),

@@ -50,6 +50,8 @@ describe('a fresh copy', () => {
           const { exit, stderr } = await machine.start(`${older} build/bin/${command} --help`).exited;
           expect([exit, stderr]).to.deep.equal([64, `synod: ${reason(version)}\n`]);
         }
+        const library = await machine.run(`${older} --input-type=module --eval "import 'synod/server'"`);
+        expect(library.stderr).to.include(`Warning: ${reason(version)}\n`);
         await serveWithTls(machine, older);
       });
   });

@@ -66,8 +66,13 @@ const clerkProgram = `
 import { Clerk } from 'synod/client';
 const clerk = new Clerk({ endpoints: [process.env.ENDPOINT], timeoutMs: 120_000, tls: { ca: 'tls/ca.crt' } });
 for (let index = 0; index < 40; index += 1) await clerk.put('long/' + index, String(index % 10).repeat(500_000));
+const lock = await clerk.lock('lock');
+const mirror = await clerk.mirror('greeting');
+const changes = mirror.changes();
 await clerk.append('greeting', ', world');
+console.log((await changes.next()).value.entry.value);
 console.log(await clerk.get('greeting'));
+await lock[Symbol.asyncDispose]();
 await clerk.close();
 `;
 
@@ -99,7 +104,7 @@ export async function serveWithTls(machine: Machine, node = 'node', synod = './s
     PROGRAM: clerkProgram,
     ENDPOINT: endpoint,
   });
-  expect(clerk.stdout).to.equal('hello, world\n');
+  expect(clerk.stdout).to.equal('hello, world\n'.repeat(2));
   expect(clerk.stderr).to.equal('');
   await first.until('it has a state file', () => stateFilesIn(machine, 'data-tls').length > 0);
   const rival = await machine.start(serveLine(synod, 'data-tls', await freePorts(2))).exited;
