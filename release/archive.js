@@ -15,7 +15,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
-import { extract } from 'tar';
+import { extractSync } from 'tar';
 import { installDependencies } from './dependencies.js';
 import { pack, writeChecksums } from './pack.js';
 import { filesIn, jsonIn, licenseFilesIn, noticeOf, ReleaseError, run, succeeds } from './tools.js';
@@ -56,7 +56,7 @@ function addNode() {
 function addPackage() {
   run('npm', ['pack', '--silent', '--ignore-scripts', '--no-dry-run', '--pack-destination', scratch]);
   const file = join(scratch, `${release}.tgz`);
-  extract({ file, cwd: synod, strip: 1, preserveOwner: false, strict: true, sync: true });
+  extractSync({ file, cwd: synod, strip: 1, preserveOwner: false, strict: true });
   copy('package-lock.json', 'lib/synod/package-lock.json');
   // A commit that changes no source does not cause a new build.
   writeFileSync(join(synod, 'build/commit'), `${run('/bin/sh', ['release/commit.sh'])}\n`);

@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import { chmodSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, relative } from 'node:path';
-import { create } from 'tar';
+import { createSync } from 'tar';
 
 /** Returns the path and all paths below it, sorted by name, each folder before its content. */
 function pathsFrom(path) {
@@ -19,15 +19,14 @@ export function pack(tree) {
   const options = {
     cwd,
     file: `${tree}.tar.gz`,
-    sync: true,
     strict: true,
     gzip: true,
     noDirRecurse: true,
     portable: true,
     // A portable archive would date its folders to 1970.
-    onWriteEntry: (entry) => (entry.noMtime = false),
+    onWriteEntry: (entry) => (entry.mtime = statSync(join(cwd, entry.path)).mtime),
   };
-  create(
+  createSync(
     options,
     paths.map((path) => relative(cwd, path)),
   );

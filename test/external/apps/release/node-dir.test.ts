@@ -79,10 +79,11 @@ describe('the archive with a Node.js from NODE_DIR, built without Go', () => {
     expect(pathsIn(tree)).to.deep.equal(pathsIn(usualTree));
   });
 
-  it('belongs to root, and can be read by all users', () => {
+  it('belongs to root, can be read by all users, and has dates', () => {
     const listing = execFileSync('tar', ['-tvf', `${tree}.tar.gz`], { encoding: 'utf8', maxBuffer: 2 ** 24 });
     const kinds = new Set(listing.match(/^\S+ \S+/gm));
     expect([...kinds]).to.have.members(['drwxr-xr-x 0/0', '-rwxr-xr-x 0/0', '-rw-r--r-- 0/0']);
+    expect(listing).not.to.include(' 1970-01-01 ');
   });
 
   it('leaves the archive for the other processor, and removes those of other versions', () => {
