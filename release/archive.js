@@ -72,8 +72,9 @@ function removeEmptyFolders(folder) {
 function removeUnusedFiles() {
   const unused = new RegExp(`\\.(map|[cm]?ts)$|(musl|\\.abi\\d|/prebuilds/(?!linux-${cpu}/)).*\\.node$`);
   for (const path of filesIn(synod)) if (unused.test(relative(synod, path))) rmSync(path);
-  // The top of the archive has the manual. The links of these copies would lead nowhere.
-  for (const page of ['README.md', 'CHANGELOG.md', 'examples/README.md']) rmSync(join(synod, page));
+  // The top of the archive has the manual. The links of these copies would lead nowhere. Only npm before 12 packs the last one.
+  for (const page of ['README.md', 'CHANGELOG.md', 'examples/README.md'])
+    rmSync(join(synod, page), { force: true });
   removeEmptyFolders(synod);
 }
 
