@@ -103,6 +103,11 @@ export class Election {
     return this.#hasLiveLeader;
   }
 
+  /** Whether there is a live leader, or a new one has sent a Prepare in this round. */
+  get isLed(): boolean {
+    return this.#hasLiveLeader || this.#prepares.size > 0;
+  }
+
   /** Heartbeats that arrived after their round: the election timeout is too short or a machine is overloaded. */
   get lateHeartbeats(): number {
     return this.#lateHeartbeats;
@@ -136,7 +141,7 @@ export class Election {
       round,
       ballot: this.#ballot,
       candidate: this.#isQuorumConnected && this.#isEligible,
-      led: this.#hasLiveLeader || this.#prepares.size > 0,
+      led: this.isLed,
     };
   }
 

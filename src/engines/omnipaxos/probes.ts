@@ -175,7 +175,7 @@ export class Probes {
     if (leader !== this.#leader) this.#leaderChangedMs = clock.now();
     this.#leader = leader;
     const isFollower = leader !== undefined && leader !== me;
-    this.#testLinks(isFollower && (isAwaited(leader) || !core.election.hasLiveLeader));
+    this.#testLinks(isFollower && (isAwaited(leader) || !core.election.isLed));
     const hasDelays = this.#probed().some((id) => isAwaited(id) || !this.isSteady(id));
     const isDue = this.#hasTraffic && this.#ticks - this.#probedAtTick >= calmTimeouts;
     if (hasDelays || isDue) this.#probeSoon();

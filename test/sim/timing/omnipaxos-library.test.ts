@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { steadyProbes } from '../../../src/engines/omnipaxos/delays.js';
 import { seededRandom } from '../../../src/runtime/random.js';
 import type { CutMode } from '../../correctness/scenarios/link-faults.js';
 import { isExhaustive, seed } from '../../support/run-settings.js';
@@ -98,6 +99,21 @@ describe(`The timing of the OmniPaxos library, in election timeouts (seed ${seed
       peers.heal();
       await peers.within(3, () => peers.peer(follower).decidedEnd === peers.peer(leader).decidedEnd);
     }));
+
+  it('tests no links with a series of probes after an undisturbed election', async () => {
+    for (const clusterSeed of seeds) {
+      const peers = new OmnipaxosPeers({
+        serverCount: 3,
+        electionTimeoutMs: 100,
+        cuts: 'black-hole',
+        seed: clusterSeed,
+      });
+      await peers.settle(recoveryTimeouts);
+      const elected = peers.rpcCount;
+      await peers.pass(2);
+      expect(peers.rpcCount - elected).to.be.below(steadyProbes);
+    }
+  });
 
   it('keeps the limits of the lab for RPCs, heartbeats included', async () => {
     for (const clusterSeed of seeds) {
