@@ -135,7 +135,7 @@ describe('A sick leader that was replaced', () => {
     });
 
   it('does not depose its successor when a late response says that a peer hears no leader', async () => {
-    const cluster = await healthyCluster(3, 583567488);
+    const cluster = await healthyCluster(3, 583567532);
     const sick = cluster.proposer;
     const clients = new OpenLoopClients(cluster, othersThan(cluster, sick));
     await cluster.pass(1000);
