@@ -28,7 +28,15 @@ describe(`a follower that has the vote of its leader (seed ${seed})`, () => {
         cluster.crash(follower);
         cluster.boot(follower);
       }
-      const reads = Promise.all([get(leader), get(other)]);
+      // If the leader notices the crash late, the follower reaches only the third replica, and takes over as the end of a chain.
+      const readAtSuccessor = async (error: unknown) => {
+        expect(restarts, String(error)).to.equal(true);
+        expect(String(error)).to.include('not the leader');
+        await cluster.clock.sleep(3000);
+        expect(cluster.proposer).to.equal(follower);
+        return get(follower);
+      };
+      const reads = Promise.all([leader, other].map((id) => get(id).catch(readAtSuccessor)));
       await cluster.pass(1500);
       heal();
       for (const result of await cluster.run(reads)) expect(result).to.include({ value: 'new' });
