@@ -122,7 +122,7 @@ export function toCommandFailure(error: unknown): CommandFailure {
     // A value can be a secret, as with etcdctl's --password, and so can a superfluous argument.
     const isExcess = error.code === 'commander.excessArguments';
     return wrongUsage(
-      isExcess ? message.replace(/: .*/, '.') : message.replace(/^(unknown option '[^=]*)=.*'/, "$1'"),
+      isExcess ? message.replace(/: .*/s, '.') : message.replace(/^(unknown option '[^=]*)=.*'/s, "$1'"),
     );
   }
   return new CommandFailure({ kind: 'internal', message: `internal error: ${messageWithLocation(error)}` });

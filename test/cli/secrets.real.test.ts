@@ -44,6 +44,8 @@ describe('a secret in the wrong place', () => {
     ["'--password'", ['get', 'k', `--password=${secret}`]],
     ['unknown option', ['get', 'k', pem]],
     ['but got 2.', ['get', 'k', '--user', 'root', secret]],
+    ['but got 3.', ['get', 'k\r', 'more', secret]],
+    ["'--pass'", ['get', 'k', `--pass=${secret}\r`]],
     ['unknown flag', ['etcd', pem]],
     ['--from', ['migrate', '--from', `http://root:${secret}@localhost:1`]],
     ['simple or jwt', [...check, '--auth-token', secret]],
