@@ -60,10 +60,18 @@ describe('a message that has arrived at the wrong replica', () => {
     });
     return mainProblems(reports.map((report) => (report.id === 4 ? withRefusal(report) : report)));
   }
-  const replaced = reportsDuring({ ids: [1, 2, 4], joining: [], leaving: [] });
+  const leader = { id: 1, ballot: '3.1', phase: 'following', lateHeartbeats: 0, longestStallMs: 0 };
+  const replaced = reportsDuring({ ids: [1, 2, 4], joining: [], leaving: [] }).map((report) => ({
+    ...report,
+    leader,
+  }));
 
   it('is no problem if its receiver has been replaced', () => {
     expect(problemsAfter(3, replaced)).to.deep.equal([]);
+  });
+
+  it('is a problem if only a replica has answered that may not know its receiver yet', () => {
+    expect(problemsAfter(5, replaced.slice(-1))).to.have.length(1);
   });
 
   it('is a problem if its receiver is a member', () => {

@@ -1,7 +1,7 @@
 import { printable } from '../../runtime/printable.js';
 import { formatDuration, formatSize } from '../format.js';
 import { isUntroubled, misdirection, successorOf } from '../../status/findings.js';
-import { membersOf } from '../../status/members.js';
+import { leaderOf, membersOf } from '../../status/members.js';
 import type { EndpointStatus, ReachableStatus } from '../../status/report.js';
 import { alignColumns } from '../layout.js';
 
@@ -107,7 +107,7 @@ const lastContactText = ({ id: self, peers }: ReachableStatus): string =>
 
 /**
  * Leaves out the rejections that follow when a learner takes the address of a lost member. Their count would stay until its restart, and
- * any other message that reaches the wrong replica has a line of its own.
+ * any other message for a member that reaches the wrong replica has a line of its own.
  */
 export function mainProblems(statuses: readonly EndpointStatus[]): string[] {
   const members = membersOf(statuses);
@@ -116,7 +116,8 @@ export function mainProblems(statuses: readonly EndpointStatus[]): string[] {
     if (misdirected === undefined) return false;
     const { to, at } = misdirected;
     // The last rejection remains after the replacement, until the next message of its sender arrives.
-    return !members.some(({ id }) => id === to) || successorOf(to, members)?.id === at;
+    const isRemoved = leaderOf(members)?.report !== undefined && !members.some(({ id }) => id === to);
+    return isRemoved || successorOf(to, members)?.id === at;
   };
   return statuses.flatMap((status) => {
     if (!status.reachable) return problemsOf(status);
