@@ -93,7 +93,7 @@ export class OmnipaxosCore {
 
   get election(): Pick<
     Election,
-    'leader' | 'isQuorumConnected' | 'hasLiveLeader' | 'lateHeartbeats' | 'round'
+    'leader' | 'isQuorumConnected' | 'hasLiveLeader' | 'isLed' | 'lateHeartbeats' | 'round'
   > {
     return this.#election;
   }
