@@ -457,4 +457,17 @@ export const omnipaxosMutants: readonly Mutant[] = [
       },
     ],
   },
+  {
+    name: 'late-denial-believed',
+    rule: 'Slow members: a response from before the change of the leader says nothing about its successor',
+    engine,
+    detectedBy: 'sim/timing/sick-member',
+    edits: [
+      {
+        file: 'engines/omnipaxos/probes.js',
+        find: ' || peer.link.answeredSentMs < this.#leaderChangedMs',
+        replace: '',
+      },
+    ],
+  },
 ];
