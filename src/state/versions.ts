@@ -77,6 +77,8 @@ export interface StateVersion {
   readonly rewritesClaims: boolean;
   /** A batch names its time and its callers, for the trail. Results do not change. */
   readonly namesAuthors: boolean;
+  /** The state records that an access file protects the cluster. */
+  readonly recordsProtection: boolean;
   /** A replica writes the snapshot format of the active version, so that replicas that are not upgraded yet can read it. */
   readonly snapshotFormat: number;
   /** Length of the digest. A version can only append fields; see `digestOf`. */
@@ -125,6 +127,7 @@ const initial: StateVersion = {
   watchesFences: false,
   rewritesClaims: false,
   namesAuthors: false,
+  recordsProtection: false,
   snapshotFormat: 1,
   digestBytes: 48,
 };
@@ -236,6 +239,12 @@ const withWatchedFences: StateVersion = {
   namesAuthors: true,
 };
 
+const withProtection: StateVersion = {
+  ...withWatchedFences,
+  number: 18,
+  recordsProtection: true,
+};
+
 const all = [
   initial,
   withWriteHashes,
@@ -254,10 +263,11 @@ const all = [
   withBoundedSlots,
   withQuotaHeadroom,
   withWatchedFences,
+  withProtection,
 ];
 
 /** New clusters start with this version. */
-export const latestVersion = withWatchedFences;
+export const latestVersion = withProtection;
 
 /** The range of state versions that this release can apply. */
 export const stateVersions = { minimum: initial.number, maximum: latestVersion.number } as const;

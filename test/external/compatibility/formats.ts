@@ -4,7 +4,15 @@ import { variantsOfRun } from '../../support/exhaustive.js';
 import { fixturesDirectory } from './fixture.js';
 
 export const allFormats = readdirSync(fixturesDirectory).filter((name) => name.startsWith('format-'));
-export const releasedFormats = ['format-1', 'format-4', 'format-9', 'format-14', 'format-15', 'format-16'];
+export const releasedFormats = [
+  'format-1',
+  'format-4',
+  'format-9',
+  'format-14',
+  'format-15',
+  'format-16',
+  'format-17',
+];
 
 const always = new Set([...releasedFormats, `format-${stateVersions.maximum}`]);
 
