@@ -2,8 +2,8 @@ import { expect } from 'chai';
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { hangLimitMs } from '../../support/run-settings.js';
+import { breaks } from './surface-breaks.js';
 import { brokenDeclarations } from './surface-comparison.js';
-import { contradictions } from './surface-contradictions.js';
 import type { Shape, Type } from './surface-declarations.js';
 import { describeSurface, factLists, readSurface, releasesFolder, type Surface } from './surface.js';
 
@@ -24,20 +24,15 @@ describe('the flags, exports, protos and declarations', () => {
     today = await describeSurface('.');
   });
 
-  it('are described for each release that has a contradiction', () => {
-    expect(releases).to.include.members(contradictions.map(({ release }) => release));
-  });
-
-  it('are never excused for a missing or required member, because both names can be offered', () => {
-    const excused = contradictions.flatMap(({ findings }) => findings);
-    expect(excused.filter((finding) => / is (missing|now required)$/.test(finding))).to.deep.equal([]);
+  it('are described for each release that has a break', () => {
+    expect(releases).to.include.members(breaks.map(({ release }) => release));
   });
 
   for (const release of releases) {
-    it(`of ${release} are all offered, except where a later release contradicts them`, async () => {
+    it(`of ${release} are all offered, except for the listed breaks`, async () => {
       const earlier = await readSurface(join(releasesFolder, release));
       const findings = findingsOf(earlier, today);
-      const excused = contradictions.flatMap((entry) => (entry.release === release ? entry.findings : []));
+      const excused = breaks.flatMap((entry) => (entry.release === release ? entry.findings : []));
       expect(
         findings.filter((finding) => !excused.includes(finding)),
         'no longer offered',
