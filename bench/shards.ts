@@ -63,7 +63,7 @@ const command = (root: Group, ...words: string[]): Promise<string> =>
 async function addGroup(root: Group, group: Group): Promise<void> {
   // A new group must be empty, and the check for readiness has written a key.
   const clerk = new Clerk({ endpoints: endpointsOf(group) });
-  await clerk.delete({ prefix: '' });
+  await clerk.delete({ from: '', to: '\0' });
   await clerk.close();
   await command(root, 'group', 'add', ...endpointsOf(group).slice(0, 1));
 }

@@ -13,11 +13,12 @@ import {
   satisfying,
   text,
   wholeNumberFrom,
+  withValuesIn,
   type Check,
+  type OtherFields,
 } from './checks.js';
 import { contradictionIn, isGiven } from './store/conditions.js';
 import type { CallLimits } from './calls/retry-loop.js';
-import { warnOfIgnored } from './calls/warning-service.js';
 
 export { bytes, callback, text } from './checks.js';
 
@@ -30,9 +31,7 @@ function isInt64(value: unknown): boolean {
 
 export const integer = satisfying('a whole number', isInt64);
 export const leaseId = satisfying('the id of a lease, a decimal string such as lease.id', isInt64);
-const leaseOfPut = nullable((value, name) => {
-  if (value !== '') leaseId(value, name);
-});
+const leaseOfPut = nullable(leaseId);
 const limit: Check = (value, name) => {
   if (value !== Infinity) wholeNumberFrom(0)(value, name);
 };
@@ -42,7 +41,16 @@ export const lockName = satisfying('a string', (value) =>
 );
 export const optionalBytes = optional(bytes);
 
-export const unused = optional((_value, name) => warnOfIgnored(name, 'pass undefined'));
+/** The fields of an entry, of a deletion and of the result of a transaction. The first three identify each. */
+const resultForms = [
+  ['bytes', 'createRevision', 'version', 'key', 'binaryKey', 'leaseId', 'revision'],
+  ['kind', 'key', 'revision', 'binaryKey', 'previous'],
+  ['succeeded', 'results', 'revision'],
+];
+
+/** A result of the clerk, or a copy with further fields, is a valid argument wherever its key, lease or revision has a meaning. */
+const ofResult: OtherFields = (value) =>
+  resultForms.find((fields) => fields.slice(0, 3).every((field) => field in value)) ?? [];
 
 export const signal = satisfying(
   'an AbortSignal',
@@ -57,16 +65,19 @@ const timeoutMs = satisfying(
 
 export const limitFields = { timeoutMs, signal };
 export const limits = optionsOf(limitFields);
-export const putOptions = optionsOf({ ...limitFields, leaseId: leaseOfPut });
+export const putOptions = optionsOf({ ...limitFields, leaseId: leaseOfPut }, ofResult);
 const readFields = { ...limitFields, revision: integer, serializable: flag };
-export const readOptions = optionsOf(readFields);
-export const listOptions = optionsOf({
-  ...readFields,
-  keysOnly: nullable(flag),
-  pageSize: integer,
-  limit,
-  reverse: flag,
-});
+export const readOptions = optionsOf(readFields, ofResult);
+export const listOptions = optionsOf(
+  {
+    ...readFields,
+    keysOnly: nullable(flag),
+    pageSize: integer,
+    limit,
+    reverse: flag,
+  },
+  ofResult,
+);
 export const signalOptions = optionsOf({ signal });
 export const keyList = listOf(text);
 export const prefix = satisfying(
@@ -78,26 +89,38 @@ const electFields = { timeoutMs, signal: nullable(signal), ttlSeconds: integer }
 export const electOptions = nullable(optionsOf(electFields));
 export const lockOptions = optionsOf({ ...electFields, value: bytes });
 
-/** Without a prefix, an empty `to` selects the key `from`. With one, it could mean all keys or none. */
+const isEmpty = (value: unknown): boolean => value === '' || (isRecord(value) && value['byteLength'] === 0);
+
+/** An empty `to` could mean all keys, none, or as in etcd the key `from`. */
 const upperBound: Check = (value, name) => {
   bytes(value, name);
-  if (value === '' || (isRecord(value) && value['byteLength'] === 0))
-    throw invalid(`${name} must not be empty`);
+  if (isEmpty(value)) throw invalid(`${name} must not be empty`);
 };
 
 const boundedPrefix = { prefix: bytes, from: nullable(bytes), to: nullable(upperBound) };
 export const rangeFields = Object.keys(boundedPrefix);
 
-const range = oneOf(
+const rangeForm = oneOf(
   {
     prefix: objectOf(boundedPrefix),
-    from: objectOf({ from: bytes, to: bytes }),
+    from: objectOf({ from: bytes, to: upperBound }),
   },
   'a string, { prefix } or { from, to }',
 );
 
+/** A read may have an undefined `from`, because a program that reads in pages begins with that. */
+const readRange = withValuesIn(['to'], rangeForm);
+const deletedRange = withValuesIn(['from', 'to'], rangeForm);
+
 export const keys: Check = (value, name) => {
-  if (typeof value !== 'string') range(value, name);
+  if (typeof value !== 'string') readRange(value, name);
+};
+
+/** An empty prefix is usually a variable that was not set. */
+export const deletedKeys: Check = (value, name) => {
+  if (typeof value !== 'string') deletedRange(value, name);
+  if (isRecord(value) && isEmpty(value['prefix']))
+    throw invalid(`${name}.prefix must not be empty; to delete all keys, pass { from: '', to: '\\0' }`);
 };
 
 const binaryKey = nullable(bytes);
@@ -109,12 +132,15 @@ const compared = { exists: flag, value: bytes, revision: integer, createRevision
 const further = Object.fromEntries(
   Object.entries(compared).map(([field, check]) => [field, nullable(check)]),
 );
-const conditionForm = oneOf(
-  Object.fromEntries(
-    Object.entries(compared).map(([field, check]) => [
-      field,
-      objectOf({ key: bytes, binaryKey, operator, ...further, [field]: check }),
-    ]),
+const conditionForm = withValuesIn(
+  Object.keys(compared),
+  oneOf(
+    Object.fromEntries(
+      Object.entries(compared).map(([field, check]) => [
+        field,
+        objectOf({ key: bytes, binaryKey, operator, ...further, [field]: check }, ofResult),
+      ]),
+    ),
   ),
 );
 
@@ -127,9 +153,9 @@ export const condition: Check = (value, name) => {
 };
 
 const stepForms = {
-  put: objectOf({ put: bytes, binaryKey, value: bytes, leaseId: leaseOfPut }),
-  delete: objectOf({ delete: keys, binaryKey }),
-  get: objectOf({ get: keys, binaryKey }),
+  put: objectOf({ put: bytes, binaryKey, value: bytes, leaseId: leaseOfPut }, ofResult),
+  delete: objectOf({ delete: deletedKeys, binaryKey }, ofResult),
+  get: objectOf({ get: keys, binaryKey }, ofResult),
 };
 const stepForm = oneOf(stepForms);
 
@@ -139,11 +165,14 @@ const step: Check = (value, name) => {
   stepForm(value, name);
 };
 
-export const transaction = objectOf({
-  if: nullable(listOf(condition)),
-  then: listOf(step),
-  else: nullable(listOf(step)),
-});
+export const transaction = withValuesIn(
+  ['if'],
+  objectOf({
+    if: nullable(listOf(condition)),
+    then: listOf(step),
+    else: nullable(listOf(step)),
+  }),
+);
 
 /** Returns a call that checks its argument and its limits first. */
 export const before =

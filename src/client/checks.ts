@@ -1,9 +1,8 @@
 /**
  * Building blocks for the checks of arguments, because callers without TypeScript can pass anything. A wrong value is an error that
- * names the argument. An unknown field is only a warning, because programs pass objects that have other uses too.
+ * names the argument. So is an unknown field, because a call without its misspelt condition or bound would change more than was asked.
  */
 import { types } from 'node:util';
-import { warnOfIgnored } from './calls/warning-service.js';
 import { ClerkError } from './errors.js';
 
 /** @throws ClerkError of the kind `invalid` */
@@ -73,30 +72,44 @@ export const listOf =
     for (const [index, item] of value.entries()) check(item, `${name}[${index}]`);
   };
 
-export function objectOf(fields: Fields): Check {
+/** Returns the fields that an object may have beside those that are checked. */
+export type OtherFields = (value: Readonly<Record<string, unknown>>) => readonly string[];
+
+export function objectOf(fields: Fields, otherFields?: OtherFields): Check {
   const entries = Object.entries(fields);
   const known = Object.keys(fields).join(', ');
   return (value, name) => {
     if (!isRecord(value)) throw mismatch(value, name, 'an object');
-    for (const [field, check] of entries) check(value[field], `${name}.${field}`);
     for (const field of Object.keys(value)) {
-      if (!Object.hasOwn(fields, field) && value[field] !== undefined)
-        warnOfIgnored(`${name}.${field}`, `the known fields are ${known}`);
+      if (!Object.hasOwn(fields, field) && otherFields?.(value).includes(field) !== true)
+        throw invalid(`${name}.${field} is unknown; the known fields are ${known}`);
     }
+    for (const [field, check] of entries) check(value[field], `${name}.${field}`);
   };
 }
 
 /** An object that may be left out, as may each of its fields. */
-export function optionsOf(fields: Fields): Check {
+export function optionsOf(fields: Fields, otherFields?: OtherFields): Check {
   const entries = Object.entries(fields).map(([field, check]): [string, Check] => [field, optional(check)]);
-  const check = objectOf(Object.fromEntries(entries));
-  const advice = `pass an object with any of ${Object.keys(fields).join(', ')}`;
+  const check = objectOf(Object.fromEntries(entries), otherFields);
+  const expected = `an object with any of ${Object.keys(fields).join(', ')}`;
   return optional((value, name) => {
-    const isOptions = isRecord(value) && !('addEventListener' in value);
-    if (isOptions || value === null) check(value, name);
-    else warnOfIgnored(name, advice);
+    // A signal has no fields of its own, and would pass for empty options.
+    if (!isRecord(value) || 'addEventListener' in value) throw mismatch(value, name, expected);
+    check(value, name);
   });
 }
+
+/** For fields whose absence widens a call. They may be left out, but a missing value is more likely a mistake. */
+export const withValuesIn =
+  (fields: readonly string[], check: Check): Check =>
+  (value, name) => {
+    check(value, name);
+    if (!isRecord(value)) return;
+    const empty = fields.find((field) => field in value && (value[field] ?? undefined) === undefined);
+    if (empty !== undefined)
+      throw invalid(`${name}.${empty} is ${typeOf(value[empty])}; give it a value, or leave it out`);
+  };
 
 /** An object with one of several forms. The first field of `forms` that the object has selects its check. */
 export function oneOf(

@@ -1,5 +1,6 @@
 import * as check from './arguments.js';
 import { checkOperation, type BaseClerk } from './base-clerk.js';
+import { invalid, isRecord } from './checks.js';
 import { holderOf, observeHolder } from './recipes/election.js';
 import type { Lease } from './recipes/lease.js';
 import { acquireLock, tryLock, type Lock, type LockOptions } from './recipes/lock.js';
@@ -17,8 +18,8 @@ import {
 } from './recipes/update.js';
 
 export interface PutOptions extends CallLimits {
-  /** The key is deleted when this lease ends. Default: the key has no lease. */
-  readonly leaseId?: string;
+  /** The key is deleted when this lease ends. `null` makes the key permanent. Default: the key keeps its lease, if it has one. */
+  readonly leaseId?: string | null;
 }
 
 type UpdateOfOne = [key: string, compute: ComputeOne, limits?: CallLimits | undefined];
@@ -90,24 +91,25 @@ export class Namespace {
     return this.#store.count(keys, options);
   }
 
-  /** Replaces the value of a key with text or bytes. @throws ClerkError */
+  /** Replaces the value of a key with text or bytes. The key keeps its lease, unless `leaseId` is given. @throws ClerkError */
   async put(key: string, value: Bytes, options?: PutOptions): Promise<void> {
     check.bytes(value, 'value');
     check.putOptions(options, 'options');
-    const leaseId = options?.leaseId ?? undefined;
+    const leaseId = options?.leaseId;
     if (typeof value === 'string' && leaseId === undefined) {
       await this.#base.execute({ kind: 'put', key: this.#fullKey(key), value }, options);
       return;
     }
     // KVService has neither bytes nor leases.
     checkOperation({ kind: 'put', key, value: typeof value === 'string' ? value : '' });
+    if (leaseId === undefined) return this.#store.put(key, value, options);
     await this.#store.transact(
-      { then: [{ put: key, value, ...(leaseId !== undefined && { leaseId }) }] },
+      { then: [{ put: key, value, ...(leaseId !== null && { leaseId }) }] },
       options,
     );
   }
 
-  /** Appends to the value of a key. Creates a missing key. @throws ClerkError */
+  /** Appends to the value of a key. Creates a missing key. The key keeps its lease. @throws ClerkError */
   append(key: string, value: string, limits?: CallLimits): Promise<void> {
     return this.#base.append(this.#fullKey(key), value, limits);
   }
@@ -129,7 +131,7 @@ export class Namespace {
    * ```
    */
   async delete(keys: Keys, limits?: CallLimits): Promise<number> {
-    check.keys(keys, 'keys');
+    check.deletedKeys(keys, 'keys');
     check.limits(limits, 'limits');
     const { results } = await this.#store.transact({ then: [{ delete: keys }] }, limits);
     return Number(results[0]);
@@ -242,7 +244,7 @@ export class Namespace {
   }
 
   /**
-   * Replaces a value if it is the expected one; undefined stands for a missing key. Returns whether it was replaced.
+   * Replaces a value if it is the expected one; undefined stands for a missing key. The key keeps its lease. Returns whether it was replaced.
    * @throws ClerkError
    * @example
    * ```ts
@@ -255,6 +257,7 @@ export class Namespace {
     value: Bytes | undefined,
     limits?: CallLimits,
   ): Promise<boolean> {
+    if (arguments.length < 3) throw invalid('value must be given; pass undefined to delete the key');
     check.bytes(key, 'key');
     check.optionalBytes(expected, 'expected');
     check.optionalBytes(value, 'value');
@@ -286,7 +289,12 @@ export class Namespace {
       revoke: check.before(revoke, check.leaseId, 'id'),
       renew: check.before(renew, check.leaseId, 'id'),
       find: check.before(find, check.leaseId, 'id'),
-      list: check.before(list, check.unused, 'the first argument of leases.list'),
+      list: async (first: unknown, second) => {
+        // The limits are the last argument, also if the caller leaves out the empty request.
+        const limits = second ?? first;
+        check.limits(limits, 'limits');
+        return list(undefined, isRecord(limits) ? limits : undefined);
+      },
     };
   }
 

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { readFileSync } from 'node:fs';
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import type { EntryFields } from '../../src/client/store/requests.js';
 import { Clerk, ClerkError } from '../../src/index.js';
 import { forClient, forLoopback, TestAuthority } from '../support/certificates.js';
 import { startLocalCluster, type LocalCluster } from '../support/local-cluster.js';
@@ -8,16 +8,6 @@ import { rejection, thrown } from '../support/rejection.js';
 
 /** A value that only a caller without TypeScript can pass. */
 const js = (value: unknown) => value as never;
-
-async function warningsOf(action: () => Promise<unknown>): Promise<string[]> {
-  const messages: string[] = [];
-  const listener = ({ message }: Error) => messages.push(message.split(';')[0]!);
-  process.on('warning', listener);
-  await action();
-  await nextTurn();
-  process.off('warning', listener);
-  return messages;
-}
 
 describe('the arguments of a clerk', () => {
   const authority = new TestAuthority();
@@ -60,6 +50,9 @@ describe('the arguments of a clerk', () => {
     ['transaction.else[0].value', (closed) => closed.transaction({ then: [], else: [js({ put: 'k' })] })],
     ['expected', (closed) => closed.compareAndSet('k', js(null), 'v')],
     ['options.leaseId', (closed) => closed.put('k', 'v', { leaseId: js({ id: '1' }) })],
+    ['options.leaseId', (closed) => closed.put('k', 'v', { leaseId: '' })],
+    ['limits', (closed) => closed.get('k', js(5000))],
+    ['limits', (closed) => closed.get('k', js(AbortSignal.abort()))],
     ['limits.timeoutMs', (closed) => closed.get('k', { timeoutMs: js('100') })],
     ['limits.signal', (closed) => closed.append('k', 'v', { signal: js(new AbortController()) })],
     ['ttlSeconds', (closed) => closed.lease(0.5)],
@@ -83,7 +76,6 @@ describe('the arguments of a clerk', () => {
     'null as the signal of a lock': async () => (await clerk.lock('l', { signal: js(null) })).release(),
     'an election without a value': async () => (await clerk.elect('e', js(undefined), js(null))).release(),
     'null as a lease': () => clerk.put('k', 'v', { leaseId: js(null) }),
-    'an empty lease': () => clerk.transaction({ then: [{ put: 'k', value: 'v', leaseId: '' }] }),
     'an ArrayBuffer': () => clerk.compareAndSet('buffer', undefined, js(new ArrayBuffer(1))),
     'a number as a flag': () => clerk.transaction({ if: [{ key: 'k', exists: js(1) }], then: [] }),
     'a list without a limit': () => clerk.list('k', { keysOnly: js(null), limit: Infinity }).next(),
@@ -109,6 +101,8 @@ describe('the arguments of a clerk', () => {
     const cases: [object, RegExp][] = [
       [{ tls: { ca: `${ca}.missing` } }, /^tls.ca: cannot be read: ENOENT/],
       [{ tls: { ca, cert, key } }, /^tls.key: does not match the certificate in tls.cert$/],
+      [{ timeout: 1 }, /^options.timeout is unknown/],
+      [{ tls: { ca, certificate: cert } }, /^options.tls.certificate is unknown/],
       [{ tls: true }, /^options.tls must be/],
       [{ endpoints: address }, /^options.endpoints must be an array/],
       [{ attemptTimeoutMs: NaN }, /^options.attemptTimeoutMs must be/],
@@ -121,16 +115,49 @@ describe('the arguments of a clerk', () => {
       ).to.match(message);
   });
 
-  it('warns once of each option that it ignores', async () => {
-    const warnings = await warningsOf(async () => {
-      await clerk.put('k', 'v', js({ leaseID: '1' }));
-      await clerk.put('k', 'v', js({ leaseID: '1' }));
-      await clerk.get('k', js(5000));
-      await new Clerk(js({ endpoints: cluster.endpoints, timeout: 1 })).close();
-    });
-    expect(warnings).to.deep.equal(
-      ['options.leaseID', 'limits', 'options.timeout'].map((name) => `the clerk ignores ${name}`),
-    );
+  it('names an unknown field at any depth', async () => {
+    const lease = await clerk.lease(600);
+    const inner = clerk.namespace('inner/');
+    const calls: Record<string, () => Promise<unknown>> = {
+      'options.leaseID': () => clerk.put('k', 'v', js({ leaseID: '1' })),
+      'options.id': () => clerk.put('k', 'v', js(lease)),
+      'limits.timeout': () => inner.get('k', js({ timeout: 1 })),
+      'limits.deadline': () => clerk.leases.list(js({ deadline: 1 })),
+      'options.revision': () => inner.watch('k', js({ revision: 1 })),
+      'options.ttl': () => inner.lock('l', js({ ttl: 1 })),
+      'keys.end': () => inner.count(js({ prefix: 'a', end: undefined })),
+      'transaction.else[0].delete.end': () =>
+        inner.transaction({ then: [], else: [js({ delete: { prefix: 'a', end: 'b' } })] }),
+      'transaction.if[0].op': () =>
+        inner.transaction({ if: [js({ key: 'k', version: 1, op: '<' })], then: [] }),
+      'transaction.then[0].ifLeased': () =>
+        clerk.transaction({ then: [{ put: 'k', value: '', ifLeased: 'keep' }] }),
+    };
+    for (const [name, call] of Object.entries(calls))
+      expect((await rejection(call(), ClerkError)).message).to.include(`${name} is unknown`);
+  });
+
+  it('accepts its own results, and copies of them', async () => {
+    const lease = await clerk.lease(600);
+    const written = await clerk.transaction({ then: [{ put: 'own', value: 'first', leaseId: lease.id }] });
+    const entry = (await clerk.entry('own', written))!;
+    const copy: EntryFields = structuredClone(entry);
+    const then = [{ ...copy, put: 'own', value: 'second' }];
+    expect(await clerk.transaction({ if: [entry, copy], then })).to.include({ succeeded: true });
+    expect(await clerk.transaction({ if: [copy], then })).to.include({ succeeded: false });
+    await clerk.put('own/beside', 'v', entry);
+    expect((await clerk.leases.find(lease.id)).keys).to.have.members(['own', 'own/beside']);
+    const changes = await clerk.watch('own');
+    await lease.end();
+    for await (const change of changes) {
+      expect(await clerk.count('own', js(change))).to.equal(0);
+      break;
+    }
+  });
+
+  it('takes the limits of a list of leases as its only argument', async () => {
+    const error = await rejection(clerk.leases.list(js({ signal: AbortSignal.abort() })), ClerkError);
+    expect(error.kind).to.equal('aborted');
   });
 
   it('puts text and bytes with a lease', async () => {

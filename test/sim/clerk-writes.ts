@@ -72,7 +72,9 @@ export const clerkWrites: Record<string, ClerkWrite> = {
     prepare: (clerk, key) =>
       Promise.resolve(async () => expect(await clerk.delete({ from: key, to: key })).to.equal(0)),
   },
-  'delete in a namespace': ofKey(null, 1, (clerk, key) => clerk.namespace(key).delete({ prefix: '' })),
+  'delete in a namespace': ofKey(null, 1, (clerk, key) =>
+    clerk.namespace(key).delete({ from: '', to: '\0' }),
+  ),
   update: ofKey(
     '1',
     '1',

@@ -41,7 +41,7 @@ function operationOf(step: Step): TransactionOperation {
     key: binary(step.binaryKey ?? step.put),
     value: binary(step.value),
     lease: step.leaseId,
-    keepsLease: false,
+    keepsLease: step.ifLeased === 'keep',
   };
 }
 

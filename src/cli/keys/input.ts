@@ -12,7 +12,7 @@ export const inputName = (path: string): string => (path === '-' ? 'standard inp
 export const unreadable = (path: string, error: unknown): CommandFailure =>
   invalidInput(`${inputName(path)} cannot be read: ${errorMessage(error)}`);
 
-/** The schema of an argument of the Clerk. Unlike there, an unknown field is an error, because in a file it is a misspelling. */
+/** The schema of an argument of the Clerk. Only `fields` are allowed, because a file has no bytes and no results of the Clerk. */
 export const acceptedByClerk = <Value>(
   check: Check,
   name: string,

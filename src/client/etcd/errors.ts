@@ -11,6 +11,7 @@ const knownErrors: readonly (readonly [RegExp, Partial<CallErrorDetails>])[] = [
     notProposed,
   ],
   [/^etcdserver: too many requests$/, { reason: 'QUEUE_FULL', retryAfterMs: 100 }],
+  [/^etcdserver: key not found$/, { reason: 'KEY_NOT_FOUND' }],
   [/requested lease not found$/, { reason: 'LEASE_NOT_FOUND' }],
   [/required revision has been compacted$/, { reason: 'REVISION_COMPACTED' }],
   [/required revision is a future revision$/, { reason: 'REVISION_IN_FUTURE' }],

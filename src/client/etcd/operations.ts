@@ -12,8 +12,16 @@ import { chainHash } from '../../state/texts/fnv.js';
 import { valueLimitBytes } from '../../state/limits.js';
 import { clientId, type Operation, type Request, type Result } from '../../state/operation.js';
 import { withCallWindow } from '../calls/call-window.js';
+import { putKeepingLease } from '../recipes/put.js';
 import { leavesOutcomeOpen, notExecuted, notRepeatable, throwNotExecuted } from './errors.js';
-import { hasWrites, noDescription, type Bytes, type Entry, type StoreConnection } from '../store/requests.js';
+import {
+  hasWrites,
+  noDescription,
+  type Bytes,
+  type Entry,
+  type Step,
+  type StoreConnection,
+} from '../store/requests.js';
 
 /** Stands in for a session. Synod never issues this id, so it rejects it, and the clerk then opens a real session. */
 export const etcdSessionId = clientId(Number.MAX_SAFE_INTEGER);
@@ -99,9 +107,15 @@ export class EtcdOperations {
         const entry = await this.#read(key, options);
         return { kind, value: textOf(entry), found: entry !== undefined };
       }
-      case 'put':
-        await this.store.transact({ then: [{ put: key, value: operation.value }] }, options);
+      case 'put': {
+        const startMs = this.clock.now();
+        await putKeepingLease(
+          (transaction) => this.store.transact(transaction, shortenedBy(this.clock.now() - startMs, options)),
+          key,
+          operation.value,
+        );
         return { kind };
+      }
       case 'append':
         await this.#change(key, (entry) => appended(entry, operation.value), options);
         return { kind };
@@ -141,7 +155,7 @@ export class EtcdOperations {
       while (clock.now() < deadlineMs) {
         const entry = await this.#read(key, rest()).catch(throwNotExecuted);
         const unchanged = { key, revision: entry?.revision ?? 0 };
-        const put = { put: key, value: next(entry) };
+        const put: Step = { put: key, value: next(entry), ifLeased: entry && 'keep' };
         const { succeeded } = await this.store.transact({ if: [unchanged], then: [put] }, rest());
         if (succeeded) return entry;
       }

@@ -10,6 +10,7 @@ import { ClerkError } from '../errors.js';
 import type { Write } from '../calls/group-client.js';
 import { KeyPrefix } from '../key-prefix.js';
 import { isLeaseNotFound, Lease, renewedMs } from '../recipes/lease.js';
+import { putKeepingLease } from '../recipes/put.js';
 import { sessionExpired, type CallLimits, type RetryLoop } from '../calls/retry-loop.js';
 import { backoffMs, isResponseTooLarge, retryDecision } from '../calls/retry-policy.js';
 import { routedKeyOf } from './wire.js';
@@ -23,6 +24,7 @@ import {
   type Keys,
   type Page,
   type Query,
+  type Step,
   type StoreConnection,
   type StorePosition,
   type Transaction,
@@ -192,6 +194,17 @@ export class StoreClient {
     return this.query({ keys, limit: 1, revision: undefined, keysOnly: true }, signal && { signal });
   }
 
+  /** The key keeps its lease. */
+  put(key: string, value: Bytes, limits: CallLimits = {}): Promise<void> {
+    const { clock, timeoutMs } = this.#options;
+    const deadlineMs = clock.now() + (limits.timeoutMs ?? timeoutMs);
+    return putKeepingLease(
+      (transaction) => this.transact(transaction, { ...limits, timeoutMs: deadlineMs - clock.now() }),
+      key,
+      value,
+    );
+  }
+
   async compareAndSet(
     key: string,
     expected: Bytes | undefined,
@@ -199,7 +212,8 @@ export class StoreClient {
     limits?: CallLimits,
   ): Promise<boolean> {
     const condition: Condition = expected === undefined ? { key, exists: false } : { key, value: expected };
-    const step = value === undefined ? { delete: key } : { put: key, value };
+    const ifLeased = expected === undefined ? undefined : 'keep';
+    const step: Step = value === undefined ? { delete: key } : { put: key, value, ifLeased };
     return (await this.transact({ if: [condition], then: [step] }, limits)).succeeded;
   }
 

@@ -91,7 +91,13 @@ export type Step =
       /** Replaces `put`, for a key that is not UTF-8. */
       readonly binaryKey?: Uint8Array;
       readonly value: Bytes;
+      /** The key is deleted when this lease ends. Default: the key has no lease afterwards, as in etcd. */
       readonly leaseId?: string;
+      /**
+       * `keep` requires the key to exist. `fail` adds the condition that the key has no lease.
+       * @internal
+       */
+      readonly ifLeased?: 'keep' | 'fail' | undefined;
     }
   | {
       readonly delete: Keys;

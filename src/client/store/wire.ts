@@ -174,7 +174,7 @@ function stepToWire(step: Step): RequestOp {
         value: bytesOf(step.value),
         lease: BigInt(step.leaseId ?? 0),
       },
-      ...{ prevKv: false, ignoreValue: false, ignoreLease: false },
+      ...{ prevKv: false, ignoreValue: false, ignoreLease: step.ifLeased === 'keep' },
     };
     return { request: { $case: 'requestPut', value } };
   }
@@ -195,8 +195,17 @@ export function countOf(key: Buffer): RequestOp {
   return { request: { $case: 'requestRange', value: { ...query, key } } };
 }
 
+function leaseConditionOf(step: Step): Compare[] {
+  if (!('put' in step) || step.ifLeased !== 'fail') return [];
+  const targetUnion = { $case: 'lease', value: 0n } as const;
+  return [{ ...rangeOfStep(step), result: CompareResult.EQUAL, target: CompareTarget.LEASE, targetUnion }];
+}
+
 export const transactionToWire = (transaction: Transaction): TxnRequest => ({
-  compare: (transaction.if ?? []).flatMap(conditionToWire),
+  compare: [
+    ...(transaction.if ?? []).flatMap(conditionToWire),
+    ...transaction.then.flatMap(leaseConditionOf),
+  ],
   success: transaction.then.map(stepToWire),
   failure: (transaction.else ?? []).map(stepToWire),
 });

@@ -44,6 +44,12 @@ export function describeCalls(cluster: ProductCluster): void {
     const clerk = cluster.clerk();
     const lease = await clerk.lease(600);
     await clerk.put('leased', 'v', { leaseId: lease.id });
+    await clerk.put('leased', 'text');
+    await clerk.put('leased', Buffer.from('bytes'));
+    await clerk.append('leased', '!');
+    expect(await clerk.compareAndSet('leased', 'bytes!', 'set')).to.equal(true);
+    expect(await clerk.putHash('leased', 'x')).to.equal('set');
+    expect(await clerk.entry('leased')).to.include({ leaseId: lease.id, version: 6 });
     expect(await clerk.leases.renew(lease.id)).to.equal(600);
     expect(await clerk.leases.list()).to.include(lease.id);
     await clerk.leases.revoke(lease.id);
@@ -145,6 +151,7 @@ export function describeLogins(cluster: ProductCluster): void {
       'user add app:secret',
       'role add app',
       'role grant-permission app readwrite app/ --prefix',
+      'role grant-permission app write blind/ --prefix',
       'user grant-role app app',
     ];
     for (const command of setUp) await cluster.etcdctl(...command.split(' '));
@@ -158,6 +165,12 @@ export function describeLogins(cluster: ProductCluster): void {
     await writer.append('app/k', 'b');
     await cluster.clerk(login).delete('app/k');
     expect(await watched).to.deep.equal(['ab']);
+    const lease = await writer.lease(600);
+    await writer.put('blind/leased', 'v', { leaseId: lease.id });
+    for (const key of ['blind/leased', 'blind/new']) await writer.put(key, Buffer.from('unread'));
+    const root = cluster.clerk({ user: 'root', password: 'secret' });
+    expect(await root.entry('blind/leased')).to.include({ value: 'unread', leaseId: lease.id });
+    expect(await root.find('blind/new')).to.equal('unread');
     expect(await reasonOf(writer.put('other', 'v'))).to.equal('ACCESS_DENIED');
     for (const credentials of [{}, { ...login, password: 'wrong' }]) {
       const error = await rejection(cluster.clerk(credentials).put('app/k', 'v'), ClerkError);

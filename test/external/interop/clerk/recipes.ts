@@ -152,7 +152,7 @@ export function describeRecipes(cluster: ProductCluster): void {
       expect((await inner.leases.find(lease.id)).keys).to.deep.equal(['2']);
       expect(await keysOf(inner, { from: '', to: '\0' })).to.equal('12');
       expect((await rejection(inner.put('', 'v'), ClerkError)).kind).to.equal('invalid');
-      expect(await inner.delete({ prefix: '' })).to.equal(2);
+      expect(await inner.delete({ from: '', to: '\0' })).to.equal(2);
       expect(await keysOf(space)).to.equal('az');
     });
 
