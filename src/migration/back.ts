@@ -38,6 +38,8 @@ export interface ReturnOptions extends Clusters {
   readonly servers: EtcdServers;
   /** That of the calls to etcd. */
   readonly login: Login;
+  /** Whether the calls to Synod have a client certificate. */
+  readonly hasSynodCert: boolean;
   readonly onNote: (text: string) => void;
 }
 
@@ -76,6 +78,20 @@ function obstaclesOf(state: ApplyResponse): string[] {
   ];
 }
 
+/** Describes a protection of Synod that the restored etcd would lack; undefined if there is none. */
+function exposure(
+  { hasSynodCert, login }: ReturnOptions,
+  state: ApplyResponse,
+  auth: Auth,
+): string | undefined {
+  if (auth.isEnabled) return undefined;
+  if (state.hasAccessFile)
+    return 'only an access file protects Synod, and its users cannot return, so anybody could read and write etcd; add them to Synod with `etcdctl user add`, and run `etcdctl auth enable`';
+  return hasSynodCert && login.cert === undefined
+    ? 'only client certificates protect Synod, and this command has none for etcd, so anybody might read the keys there; start etcd with --client-cert-auth, and give --to-cert. If Synod admits clients without a certificate, omit --cert'
+    : undefined;
+}
+
 const standingOf = ({ freeze }: ApplyResponse): ReturnStanding =>
   freeze === undefined ? 'open' : freeze.successorClusterId === undefined ? 'frozen' : 'handed-over';
 
@@ -86,7 +102,7 @@ function notesOf(state: ApplyResponse, saved: SnapshotContents | undefined): str
     'sessions and login tokens do not return: a write that a client retries across the pause can run twice',
   ];
   if (state.hasAccessFile)
-    notes.push('the users of the access file do not return, and etcd admits their clients by its own rules');
+    notes.push('the users of the access file do not return, so etcd rejects their clients');
   if (state.quotaCount > 0) notes.push(`the quotas of ${state.quotaCount} prefixes do not return`);
   if (saved === undefined) return notes;
   if (saved.bytes > defaultQuotaBytes / 2)
@@ -174,7 +190,7 @@ export class Return {
     const leases = (await leaseIdsOf(synod)).size;
     const saveMs = Math.round(savedMs - startMs);
     const compareMs = Math.round(performance.now() - savedMs);
-    const refusal = await loginObstacle(this.options.login, saved.auth);
+    const refusal = await this.#accessObstacle(state, saved.auth);
     if (refusal !== undefined) obstacles.push(refusal);
     const figures = { revision, keys, leases, snapshotBytes: saved.bytes, saveMs, compareMs };
     return { figures, obstacles, notes: notesOf(state, saved) };
@@ -207,13 +223,17 @@ export class Return {
     return obstacles;
   }
 
+  async #accessObstacle(state: ApplyResponse, auth: Auth): Promise<string | undefined> {
+    return exposure(this.options, state, auth) ?? loginObstacle(this.options.login, auth);
+  }
+
   /** Makes the checks of a dry run. Only a snapshot shows the users that etcd will have, and whether the disk has room. */
   async #checkBeforeFreeze(found: ApplyResponse, path: string): Promise<void> {
     if (found.freeze !== undefined) return;
     const [obstacle] = await this.#obstacles(found, path);
     if (obstacle !== undefined) throw new MigrationError(obstacle);
     const { auth } = await trySnapshot(this.options.synod, dirname(path));
-    const refusal = await loginObstacle(this.options.login, auth);
+    const refusal = await this.#accessObstacle(found, auth);
     if (refusal !== undefined) throw new MigrationError(refusal);
   }
 
@@ -235,6 +255,9 @@ export class Return {
       if (alarmId === ownId && !synod.signal.aborted) await this.#thaw(ownId);
       throw error;
     });
+    // An earlier release may have frozen Synod, and `auth disable` may have come between the check and the freeze.
+    const exposed = exposure(this.options, found, saved.auth);
+    if (exposed !== undefined) throw new MigrationError(exposed);
     const refusal = alarmId === ownId ? undefined : await loginObstacle(this.options.login, saved.auth);
     if (refusal !== undefined && !this.options.acceptsLoss) throw new MigrationError(refusal);
     onNote(`Synod is frozen: restore ${path} with etcd's own etcdutl on each member, and start etcd`);

@@ -7,7 +7,7 @@ import type { Auth } from '../state/auth/auth.js';
 import type { MigrationOptions } from './copy.js';
 import { loginObstacle, type Login } from './login.js';
 import { findMembers, type FoundMember } from './members.js';
-import { otherSource } from './migration.js';
+import { otherSource } from './target.js';
 import { look, serversAt, type EtcdServers } from './server.js';
 import { dropsAuthChecks, isAuthEnabled, isNearQuota, quotaBytesOf, yieldsToNoSpace } from './weak-fences.js';
 
@@ -42,16 +42,23 @@ const needsCredentials =
 const locksClientsOut =
   "Synod's access file would lock out etcd's clients, which need no user now; restart Synod without --access";
 
-const forgetsLosses =
-  'before state version 17, Synod records neither the members of etcd, nor where relays lead, nor a lapse of the fence; upgrade all replicas of Synod';
+const admitsAnybody =
+  'only client certificates protect etcd, and this command has none for Synod, so anybody might read the keys there; start Synod with --client-cert-auth, and give --cert. If etcd admits clients without a certificate, omit --from-cert';
 
-/** Describes who would be locked out once Synod has these users; undefined if no client would be. The command must go on after the opening. */
+const forgetsLosses =
+  'before state version 17, Synod could not record a lapse of the fence; upgrade all replicas of Synod';
+
+/**
+ * Describes who would wrongly be locked out or admitted once Synod has these users; undefined if no client would be. The command must go on
+ * after the opening.
+ */
 export async function accessObstacle(
-  { hasCredentials, login }: FenceOptions,
+  { hasCredentials, login, isEtcdStricter }: FenceOptions,
   { hasAccessFile }: ApplyResponse,
   auth: Auth,
 ): Promise<string | undefined> {
   if (hasAccessFile) return auth.isEnabled ? undefined : locksClientsOut;
+  if (isEtcdStricter && !auth.isEnabled) return admitsAnybody;
   // `checkSource` reports missing credentials, before any snapshot.
   return hasCredentials ? loginObstacle(login, auth) : undefined;
 }
@@ -107,14 +114,20 @@ async function checkRelay(
   );
 }
 
-async function checkQuota(findings: Findings, { server, response }: FoundMember): Promise<void> {
+async function checkQuota(
+  findings: Findings,
+  options: FenceOptions,
+  { server, response }: FoundMember,
+): Promise<void> {
   if (response === undefined || !yieldsToNoSpace(response.status)) return;
   const { version, dbSize } = response.status;
   const risk = `in etcd ${version} the alarm NOSPACE ends the fence`;
   const quotaBytes = await quotaBytesOf(server);
   if (quotaBytes === undefined)
-    findings.warnings.push(
-      `${server.calls.name} serves no /metrics, so its quota is unknown; make sure that its ${dbSize} bytes are far below it, because ${risk}`,
+    addUnchecked(
+      findings,
+      options,
+      `${server.calls.name} serves no /metrics, so its quota is unknown, and ${risk}; serve them at its client URL, or upgrade etcd to 3.6`,
     );
   else if (isNearQuota(Number(dbSize), quotaBytes))
     findings.obstacles.push(
@@ -148,7 +161,7 @@ export async function checkSource(
   const findings: Findings = { obstacles: [], warnings: [] };
   const wrongSource = state && (otherSource(state, clusterId) ?? (await relayedSource(options, state)));
   if (wrongSource !== undefined) findings.obstacles.push(wrongSource);
-  if (state?.canFence === true && !state.canWatch) findings.warnings.push(forgetsLosses);
+  if (state?.canFence === true && !state.canWatch) findings.obstacles.push(forgetsLosses);
   const { found: members, unchecked } = await findMembers(options.etcd, options.servers, clusterId);
   await checkAuth(findings, options, members);
   if (unchecked !== undefined)
@@ -170,7 +183,7 @@ export async function checkSource(
         `replica ${id} has not recorded where its relay leads; restart it with its relay`,
       );
   await Promise.all([
-    ...members.map((member) => checkQuota(findings, member)),
+    ...members.map((member) => checkQuota(findings, options, member)),
     ...(state?.relayRoutes ?? []).map((route) =>
       checkRelay(findings, options, { clusterId, members }, route),
     ),

@@ -8,7 +8,6 @@ import { inSteps, type EtcdDatabase } from '../etcd-data/database.js';
 import type { Auth } from '../state/auth/auth.js';
 import { importStepToWire } from '../state/codec/administration-wire.js';
 import { importStepProblem, type ImportAction } from '../state/import/steps.js';
-import type { ImportedChange } from '../state/mvcc/import.js';
 import { initialCounters } from '../state/mvcc/store.js';
 import { Backlog } from './backlog.js';
 import { compareKeys } from './compare.js';
@@ -18,7 +17,7 @@ import { CopiedLeases } from './leases.js';
 import { compactRevisionOf, headerOf, isReadable, revisionOf } from './reads.js';
 import { changesAfter, compactedEarly, hasAuth, withSnapshot } from './source.js';
 
-type CopyPhase = 'importing' | 'following' | 'comparing' | 'waiting' | 'fencing';
+type CopyPhase = 'importing' | 'following' | 'comparing' | 'fencing';
 
 export type MigrationProgress =
   | { readonly phase: 'downloading'; readonly bytes: number }
@@ -69,8 +68,6 @@ export interface Claim {
 
 /** The copy of a running etcd cluster in a closed Synod cluster. Ending the watch is left to the signal of `etcd`. */
 export class Copy {
-  /** When `catchUp` last returned. */
-  caughtUpMs = 0;
   /** Called when the copy has become restricted, before it gets any further change. */
   onRestricted: (() => void) | undefined;
   /** Awaited before a snapshot is downloaded to close a gap. */
@@ -102,10 +99,10 @@ export class Copy {
     this.leases = new CopiedLeases(options, (action) => this.send(action));
   }
 
-  /** Takes over what an earlier run has copied. An older state version can only begin again. */
+  /** Takes over what an earlier run has copied. */
   static async take(options: MigrationOptions, found: ApplyResponse, claim: Claim): Promise<Copy> {
     const action = { ...claim, kind: 'claim', isTrusted: false } as const;
-    const claimed = found.canFence ? await sendStep(options, found.lastStep + 1, action) : found;
+    const claimed = await sendStep(options, found.lastStep + 1, action);
     return new Copy(options, claim, claimed);
   }
 
@@ -177,16 +174,10 @@ export class Copy {
     return Number(revision);
   }
 
-  /**
-   * Returns when Synod has the revision that etcd has now.
-   * @param inspect gets whole revisions before Synod does
-   */
-  async catchUp(
-    phase: CopyPhase,
-    inspect?: (changes: readonly ImportedChange[]) => Promise<void>,
-  ): Promise<void> {
+  /** Returns when Synod has the revision that etcd has now. */
+  async catchUp(phase: CopyPhase): Promise<void> {
     // A snapshot would prolong a pause of the clients, who then cause no gap.
-    const isPause = phase === 'fencing' || inspect !== undefined;
+    const isPause = phase === 'fencing';
     const size = isPause ? undefined : await this.#measureSource();
     const latest = await this.sourceRevision();
     if (latest < this.#revision)
@@ -201,10 +192,9 @@ export class Copy {
       const lagRevisions = Math.max(0, latest - this.#revision);
       this.options.onProgress({ phase, revision: this.#revision, lagRevisions });
       const batch = lagRevisions === 0 ? undefined : await this.#backlog.take();
-      if (phase !== 'fencing' && this.#needsMaintenance(batch !== undefined)) await this.#maintain();
+      if (!isPause && this.#needsMaintenance(batch !== undefined)) await this.#maintain();
       if (lagRevisions === 0) break;
       if (batch === undefined) continue;
-      await inspect?.(batch.changes);
       this.leases.noteUses(batch.changes);
       for await (const action of inSteps(batch.changes)) await this.send(action);
       this.#unmaintainedBytes += batch.bytes;
@@ -213,7 +203,6 @@ export class Copy {
     // A short round shows that the watch has closed its gap.
     if (hadWatch && watchedBytes <= gapLimitBytes / 2) this.#backlog.waitsForRoom = false;
     if (size !== undefined && size.revision >= (this.#sourceSize?.revision ?? 0)) this.#sourceSize = size;
-    this.caughtUpMs = performance.now();
   }
 
   /** @throws MigrationError unless a read in Synod returns the revision that was sent */
@@ -224,7 +213,7 @@ export class Copy {
 
   /** Hides the copy from clients that no access file identifies. */
   async restrict(): Promise<void> {
-    if (this.#isRestricted || !this.claimed.canFence) return;
+    if (this.#isRestricted) return;
     await this.send({ kind: 'report', isRestricted: true });
     this.#isRestricted = true;
     this.onRestricted?.();
@@ -259,7 +248,7 @@ export class Copy {
     const { etcd, onProgress } = this.options;
     const compactRevision = await database.compactRevision();
     if (compactRevision > this.#revision) throw compactedEarly(compactRevision);
-    if (this.claimed.canFence) await this.#followCompaction(compactRevision);
+    await this.#followCompaction(compactRevision);
     const latest = await revisionOf(etcd);
     for await (const action of inSteps(changesAfter(database, this.#revision))) {
       if (action.kind === 'changes') this.leases.noteUses(action.changes);
@@ -309,7 +298,6 @@ export class Copy {
 
   /** A trial shows its data, so it checks etcd's authentication before each batch. */
   #needsMaintenance(hasBatch: boolean): boolean {
-    if (!this.claimed.canFence) return false;
     if (hasBatch && !this.claim.isMove) return true;
     const isDue = performance.now() - this.#maintainedMs >= maintenanceIntervalMs;
     return isDue || this.#unmaintainedBytes >= maintenanceBytes;

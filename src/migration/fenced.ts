@@ -16,9 +16,18 @@ import { MigrationError, Mismatch, withOwnSignal, type Endpoints } from './endpo
 import { checkConfirmation, confirmStopped, watchUntilConfirmed } from './hold.js';
 import { keepLeasesAlive } from './leases.js';
 import type { FoundMember } from './members.js';
-import { checkNotFrozen, targetObstacle, type Migrated } from './migration.js';
+import { checkNotFrozen, targetObstacle } from './target.js';
 import { clusterIdOf, leaseIdsOf, overdueLeases, respondingClusters, revisionOf } from './reads.js';
 import { currentAuth, hasAuthChanged } from './source.js';
+
+export interface Migrated {
+  readonly revision: number;
+  /** The number that was compared. */
+  readonly keys: number;
+  readonly leases: number;
+  readonly users: number;
+  readonly changeoverMs: number;
+}
 
 /** What this run knows of the two clusters, for the message of a failure. */
 export type Standing =

@@ -122,13 +122,3 @@ export async function overdueLeases(cluster: Endpoints, ids: Iterable<string>): 
   });
   return found;
 }
-
-/** The leases of some keys. The id 0 stands for a key that is missing or has no lease. */
-export async function leasesOfKeys(cluster: Endpoints, keys: Iterable<Buffer>): Promise<Set<string>> {
-  const ids = new Set<string>();
-  await forEachConcurrently(keys, async (key) => {
-    const { kvs } = await cluster.call(KVService.range, { ...plainRange, key });
-    ids.add(String(kvs[0]?.lease ?? 0n));
-  });
-  return ids;
-}

@@ -17,7 +17,7 @@ import { timeComparison } from './compare.js';
 import { accessObstacle, cannotFence, checkSource, silentRelay, type FenceOptions } from './conditions.js';
 import { importStateOf } from './copy.js';
 import { MigrationError, type Endpoints } from './endpoints.js';
-import { needsFence, targetObstacle } from './migration.js';
+import { targetObstacle } from './target.js';
 import { clusterIdOf, grantedSecondsOf, leaseIdsOf } from './reads.js';
 import { withSnapshot } from './source.js';
 
@@ -76,11 +76,7 @@ async function convert(
 }
 
 /** Converts the data in this process, and times the reads of a changeover. Changes neither cluster. */
-export async function rehearse(
-  options: FenceOptions,
-  scratch: StateFileOptions,
-  withFence: boolean,
-): Promise<Rehearsal> {
+export async function rehearse(options: FenceOptions, scratch: StateFileOptions): Promise<Rehearsal> {
   const { etcd, synod, onProgress } = options;
   await checkTwoClusters(options);
   const startMs = performance.now();
@@ -102,11 +98,10 @@ export async function rehearse(
     state = await importStateOf(synod);
     const obstacle = targetObstacle(state);
     if (obstacle !== undefined) obstacles.push(obstacle);
-    if (withFence && !state.canFence) obstacles.push(cannotFence);
+    if (!state.canFence) obstacles.push(cannotFence);
     const lockOut = await accessObstacle(options, state, auth);
-    if (lockOut !== undefined) (withFence ? obstacles : notes).push(lockOut);
-    if (withFence) obstacles.push(...state.silentRelays.map(silentRelay));
-    else if (state.relays.length > 0) obstacles.push(needsFence);
+    if (lockOut !== undefined) obstacles.push(lockOut);
+    obstacles.push(...state.silentRelays.map(silentRelay));
     const { dbSizeQuota } = await synod.call(MaintenanceService.status, {});
     if (dbSizeQuota > 0n && dbSizeQuota < (figures['quotaUsedBytes'] ?? 0))
       obstacles.push(`the data exceeds Synod's quota of ${dbSizeQuota} bytes`);
@@ -118,12 +113,10 @@ export async function rehearse(
       obstacles.push(error.message);
     else notes.push(`the target was not checked (${error.message})`);
   }
-  if (withFence) {
-    const findings = await checkSource(options, state, await clusterIdOf(etcd));
-    obstacles.push(...findings.obstacles);
-    notes.push(...findings.warnings);
-    const alarm = await foreignAlarm(etcd, state?.changeover?.alarmId);
-    if (alarm !== undefined) obstacles.push(alarm);
-  }
+  const findings = await checkSource(options, state, await clusterIdOf(etcd));
+  obstacles.push(...findings.obstacles);
+  notes.push(...findings.warnings);
+  const alarm = await foreignAlarm(etcd, state?.changeover?.alarmId);
+  if (alarm !== undefined) obstacles.push(alarm);
   return { figures: { ...figures, ...times }, obstacles, notes };
 }

@@ -11,7 +11,7 @@ import { checkTwoClusters } from './addresses.js';
 import { compareKeys } from './compare.js';
 import { Copy, importStateOf, isRestricted, type MigrationOptions } from './copy.js';
 import { MigrationError, Mismatch, Refusal, withOwnSignal, type Endpoints } from './endpoints.js';
-import { checkNotFrozen, otherSource, targetObstacle } from './migration.js';
+import { checkNotFrozen, otherSource, targetObstacle } from './target.js';
 import { clusterIdOf, clustersAt } from './reads.js';
 
 export interface TrialOptions extends MigrationOptions {

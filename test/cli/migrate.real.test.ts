@@ -47,11 +47,11 @@ describe('the refusals of synod migrate', () => {
   });
 
   it('leave Synod empty and open if --from names it', async () => {
-    for (const flags of [[], ['--fence'], ['--follow'], ['--dry-run'], ['--fence', '--dry-run']])
+    for (const flags of [['--fence'], ['--follow'], ['--dry-run'], ['--fence', '--dry-run']])
       expect(await migrate(...flags, '--from', addressOf(target)), flags.join()).to.match(
         /^3 [^]*--from and --endpoints lead to the same cluster/,
       );
-    expect(await migrate()).to.match(/^0 /);
+    expect(await failure(callAt(addressOf(target))(KVService.put, put('a', '')))).to.equal('no error');
   });
 
   it('name the mistake also if Synod is closed, and is one of several addresses', async () => {

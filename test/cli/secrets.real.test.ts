@@ -47,7 +47,7 @@ describe('a secret in the wrong place', () => {
     ['but got 3.', ['get', 'k\r', 'more', secret]],
     ["'--pass'", ['get', 'k', `--pass=${secret}\r`]],
     ['unknown flag', ['etcd', pem]],
-    ['--from', ['migrate', '--from', `http://root:${secret}@localhost:1`]],
+    ['--from', ['migrate', '--dry-run', '--from', `http://root:${secret}@localhost:1`]],
     ['simple or jwt', [...check, '--auth-token', secret]],
     ['priv-key', [...check, '--auth-token', `jwt,sign-method=HS256,priv-key=${secret}`]],
     ['option 2', [...check, '--auth-token', `jwt,sign-method=ES256,priv-key=${pem}`]],

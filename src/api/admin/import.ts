@@ -3,7 +3,7 @@ import { invalidArgument } from '../../replica/requests/call-errors.js';
 import type { ServiceBackend } from '../../replica/requests/service-backend.js';
 import { CallError } from '../../rpc/call-error.js';
 import { parseField } from '../../rpc/decoding.js';
-import { openRelays } from '../../state/import/changeover.js';
+import { hasChangedOver, isFencing, openRelays } from '../../state/import/changeover.js';
 import { importStepFromWire } from '../../state/codec/administration-wire.js';
 import {
   canBeginImport,
@@ -18,6 +18,9 @@ import { callerOf } from '../call/caller.js';
 import { notUpgraded } from '../etcd/errors.js';
 import { unary, type Method } from '../method.js';
 
+const rejected = (message: string): CallError =>
+  new CallError({ code: 'FAILED_PRECONDITION', reason: 'BAD_REQUEST', message });
+
 /** Returns the step as it enters the log. @throws CallError */
 function admitted(step: ImportStep, call: Call): ImportStep {
   const { action } = step;
@@ -26,6 +29,16 @@ function admitted(step: ImportStep, call: Call): ImportStep {
   if (invalid !== undefined) throw invalidArgument('BAD_REQUEST', invalid);
   const isTrusted = call.access?.file !== undefined;
   return action.kind === 'claim' ? { ...step, action: { ...action, isTrusted } } : step;
+}
+
+/**
+ * The log accepts `finish` without a fence, because a restore and the logs of earlier releases have such a step. From a client, it would
+ * open the store beside an etcd that still accepts writes.
+ */
+function lacksFence({ action }: ImportStep, replica: ServiceBackend): boolean {
+  if (action.kind !== 'finish') return false;
+  const { administration } = replica.view();
+  return !isFencing(administration) && !hasChangedOver(administration);
 }
 
 function stateOf(replica: ServiceBackend, call: Call): ApplyResponse {
@@ -57,15 +70,17 @@ export const importMethod = (replica: ServiceBackend): Method =>
   unary(service.apply, { permission: 'admin', waitsForLeader: true }, async ({ step: message }, context) => {
     const call = { ...context, waitsForLeader: context.clusterId === undefined };
     const step = message && parseField(() => importStepFromWire(message));
-    if (step === undefined || !isStepOf(step, replica.view())) await barrier(call, replica);
+    if (step === undefined || !isStepOf(step, replica.view()) || lacksFence(step, replica))
+      await barrier(call, replica);
     checkAdministration(replica, 'data cannot be imported');
     if (step !== undefined && !isStepOf(step, replica.view())) throw notUpgraded('etcd cannot be fenced');
+    if (step !== undefined && lacksFence(step, replica))
+      throw rejected('the import was aborted, or has no fence; run `synod migrate --fence`');
     const proposal = step && { ...admitted(step, call), caller: callerOf(call) };
     const result = proposal && (await frontendFor(call, replica).propose(proposal, call));
     if (result !== undefined && result.kind !== 'administered')
       throw new Error(`import returned ${result.kind}`);
     const problem = result?.problem;
-    if (problem !== undefined)
-      throw new CallError({ code: 'FAILED_PRECONDITION', reason: 'BAD_REQUEST', message: problem });
+    if (problem !== undefined) throw rejected(problem);
     return stateOf(replica, call);
   });

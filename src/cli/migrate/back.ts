@@ -56,6 +56,7 @@ export function migrateBackCommand(flags: BackFlags, terminal: Terminal): Promis
     const back = new Return({
       ...clusters,
       acceptsLoss: flags.acceptLoss === true,
+      hasSynodCert: clusters.credentials.tls?.cert !== undefined,
       login: loginOf(etcdFlags, clusters.etcd.signal),
     });
     try {

@@ -5,7 +5,6 @@ import { MigrationError } from '../../migration/endpoints.js';
 import type { FenceOptions } from '../../migration/conditions.js';
 import { FencedMigration, type Standing } from '../../migration/fenced.js';
 import type { Login } from '../../migration/login.js';
-import { Migration } from '../../migration/migration.js';
 import { rehearse } from '../../migration/rehearsal.js';
 import { Trial } from '../../migration/trial.js';
 import { withScratchState } from '../../bootstrap/scratch-state.js';
@@ -39,21 +38,18 @@ interface MigrateFlags extends SynodFlags {
 const lineIntervalMs = 2000;
 
 function progressPrinter(
-  { changeoverFile: file, fence }: MigrateFlags,
+  { changeoverFile: file }: MigrateFlags,
   terminal: Terminal,
 ): MigrationOptions['onProgress'] {
   const trigger = file === undefined ? 'press Enter' : `create ${file}`;
-  const prompt = fence
-    ? `${trigger} to stop the writes to etcd`
-    : `cut the clients off from etcd, then ${trigger}`;
   let phase: MigrationProgress['phase'] | undefined;
   let nextLineMs = 0;
   return (progress) => {
     const isNew = progress.phase !== phase;
     ({ phase } = progress);
-    if (isNew && phase === 'following') terminal.note(`ready for the changeover: ${prompt}`);
-    const name = phase === 'waiting' ? 'waiting for the writes to etcd to stop' : phase;
-    const text = `${name}: ${'bytes' in progress ? formatSize(progress.bytes) : `revision ${progress.revision}, lag ${progress.lagRevisions}`}`;
+    if (isNew && phase === 'following')
+      terminal.note(`ready for the changeover: ${trigger} to stop the writes to etcd`);
+    const text = `${phase}: ${'bytes' in progress ? formatSize(progress.bytes) : `revision ${progress.revision}, lag ${progress.lagRevisions}`}`;
     if (terminal.isInteractive) terminal.progress(text);
     else if (isNew || performance.now() >= nextLineMs) {
       nextLineMs = performance.now() + lineIntervalMs;
@@ -86,9 +82,6 @@ function changeoverTrigger(
   };
 }
 
-const unfencedWarning =
-  'warning: without --fence, nothing stops a client that still uses etcd. Its writes are lost, and its locks can get second holders';
-
 const standings: Readonly<Record<Standing, string>> = {
   unchanged: 'etcd is unchanged, and the command can be run again',
   undecided:
@@ -99,26 +92,19 @@ const standings: Readonly<Record<Standing, string>> = {
   confirmed: 'Synod serves, and the migration is confirmed',
 };
 
-async function migrateByReads(
+async function rehearseMove(
   options: FenceOptions,
   flags: MigrateFlags,
   terminal: Terminal,
 ): Promise<ExitCode> {
-  const migration = new Migration(options);
   try {
-    if (flags.dryRun) {
-      const withFence = flags.fence === true;
-      const rehearsal = await withScratchState(tmpdir(), (scratch) => rehearse(options, scratch, withFence));
-      return printRehearsal(rehearsal, flags, terminal);
-    }
-    checkNoChangeoverFile(flags);
-    terminal.note(unfencedWarning);
-    printFields({ ...(await migration.run()) }, flags, terminal);
-    terminal.note('Synod is open: direct the clients to it, and stop etcd');
-    return exitCodes.done;
+    return printRehearsal(
+      await withScratchState(tmpdir(), (scratch) => rehearse(options, scratch)),
+      flags,
+      terminal,
+    );
   } catch (error) {
-    const opening = 'etcd is unchanged, and Synod may have opened, which its /readyz shows';
-    throw failureOf(error, migration.isOpening ? opening : standings.unchanged, terminal);
+    throw failureOf(error, standings.unchanged, terminal);
   }
 }
 
@@ -170,6 +156,10 @@ const etcdFlagsOf = (flags: MigrateFlags): EtcdFlags => ({
 
 /** @throws CommandFailure */
 export function migrateCommand(flags: MigrateFlags, terminal: Terminal): Promise<ExitCode> {
+  if ((flags.dryRun ?? flags.follow ?? flags.fence ?? flags.confirm ?? flags.abort) === undefined)
+    throw wrongUsage(
+      'name a step: --dry-run rehearses the move, --follow runs a trial, and --fence moves, which stops the writes to etcd',
+    );
   const isChangeoverDue = changeoverTrigger(flags, terminal);
   return withClusters(flags, etcdFlagsOf(flags), terminal, ({ credentials, ...clusters }) => {
     const { user, password = '' } = credentials;
@@ -190,7 +180,6 @@ export function migrateCommand(flags: MigrateFlags, terminal: Terminal): Promise
       onProgress: progressPrinter(flags, terminal),
     };
     if (flags.follow) return followEtcd(options, flags, terminal);
-    const usesFence = !flags.dryRun && (flags.fence ?? flags.abort ?? flags.confirm);
-    return (usesFence ? migrateWithFence : migrateByReads)(options, flags, terminal);
+    return (flags.dryRun ? rehearseMove : migrateWithFence)(options, flags, terminal);
   });
 }

@@ -33,12 +33,15 @@ export const migrateDefinition = (): CommandDefinition => ({
       'confirm',
     ]),
     durationOption('--proof-interval', 'time between the comparisons of --follow', 900_000),
-    new Option('--fence', 'stop the writes to etcd by an alarm, and hold its leases until --confirm'),
+    new Option('--fence', 'move: stop the writes to etcd by an alarm, and open Synod'),
     new Option('--abort', 'end an unfinished migration, and clear its alarm in etcd').conflicts(otherActions),
     new Option('--confirm', 'confirm that etcd is stopped for good, so that its leases can expire').conflicts(
       [...otherActions, 'abort'],
     ),
-    new Option('--accept-loss', 'go on although the fence has lapsed, or something cannot be checked'),
+    new Option(
+      '--accept-loss',
+      'go on although etcd has changed under the fence, or something cannot be checked',
+    ),
     new Option('--accept-auth-risk', 'fence an etcd before 3.5.36, which then lets any user become root'),
     new Option('--dry-run', 'report size, time and obstacles, and change nothing'),
     fileOption(
@@ -48,11 +51,11 @@ export const migrateDefinition = (): CommandDefinition => ({
     ...synodOptions(),
   ],
   notes: `
-The command copies etcd, and then follows its changes while Synod is closed to clients. Press Enter: it compares
-the clusters, and opens Synod. It can be run again after any failure.
+A move has three steps: --dry-run, --fence and --confirm. Each can be run again after any failure.
 
-With --fence, etcd rejects all writes from then on, and the command runs until you have stopped etcd and run
---confirm. Without it, the command only reads etcd: you must cut off all clients first, or their writes are lost.
+With --fence, the command copies etcd, and then follows its changes while Synod is closed to clients. Press Enter:
+it compares the clusters, makes etcd reject all writes, and opens Synod. It runs until you have stopped etcd and
+run --confirm.
 
 With --follow, it only reads etcd, never opens Synod, and runs until it is stopped. A later --fence continues
 with its copy.`,

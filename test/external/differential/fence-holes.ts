@@ -236,16 +236,21 @@ export const describeHoles = (version: EtcdVersion) =>
       expect(await run('--fence --accept-loss')).to.match(/^0 /);
     });
 
-    it('records a loss that it has seen before Synod was upgraded', async () => {
+    it('begins no move before state version 17, and records the loss of an earlier one after the upgrade', async () => {
+      let watchesFences = false;
       const earlier = mock.getter(KeyValueStateMachine.prototype, 'version', () => ({
         ...latestVersion,
-        watchesFences: false,
+        watchesFences,
       })).mock;
       const [local, members] = await Promise.all([startLocalCluster(1), startEtcd('etcd', 1)]);
       try {
         etcd = members;
         synod = { ...members, address: local.endpoints[0]! };
+        for (const flags of ['--dry-run', '--fence'])
+          expect(await run(flags)).to.match(/^3 [^]*state version 17/);
+        watchesFences = true;
         const command = await watch();
+        watchesFences = false;
         await disarm();
         await command.printed('stderr', /may have accepted writes/);
         await etcd.stop();

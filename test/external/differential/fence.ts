@@ -329,16 +329,12 @@ export const describeFence = (version: string, program: readonly string[], resto
     it('finishes after the command was killed at every step of a move and of its confirmation', async () => {
       for (const point of movePoints.slice(0, -1)) await run('--fence', 'SIGKILL', diesAt(point));
       expect(await writable()).to.equal('neither');
-      const plain = await run('--json', 3);
-      expect(plain.output).to.include('run the command with --fence or --abort');
+      expect((await run('--dry-run', 3)).output).to.include('run the command with --fence or --abort');
       await run('--fence', 'SIGKILL', diesAt('after finish'));
       expect((await run('--abort', 3)).output).to.include('Synod is open');
       expect((await run('--fence --dry-run', 3)).stdout)
         .to.include('Synod serves')
         .and.not.include('alarm CORRUPT');
-      expect((await run('--json', 3)).output)
-        .to.include('Synod serves')
-        .and.not.include('etcd is unchanged');
       const { command } = await open();
       await expectOneHolder(async () => {
         for (const point of around('confirm')) await run('--confirm', 'SIGKILL', diesAt(point));
@@ -529,7 +525,6 @@ export const describeFence = (version: string, program: readonly string[], resto
       const refused = await run('--fence --timeout 4s', 3);
       expect(refused.passed).not.to.include('before fence');
       member.kill('SIGCONT');
-      expect((await run('--json', 3)).stdout).to.include('run the command with --fence');
       await moved!.allWrite();
       await open();
       await expectNoLoss();
@@ -600,7 +595,7 @@ export const describeFence = (version: string, program: readonly string[], resto
         for (const point of ['after handOver', ...around('clear')]) await run(back, 'SIGKILL', diesAt(point));
         await run(back, 0);
         expect((await run('back --abort', 3)).stdout).to.include('too late');
-        for (const flag of ['--follow', '--fence', '--abort', '--confirm', '--json'])
+        for (const flag of ['--follow', '--fence', '--abort', '--confirm'])
           expect((await run(flag, 3)).stdout, flag).to.match(/handed over to etcd.*start a new cluster"/);
         expect(await writable()).to.equal('etcd');
         await expectNoLoss(atEtcd);

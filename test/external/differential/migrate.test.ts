@@ -1,7 +1,6 @@
 import { Metadata } from '@grpc/grpc-js';
 import { expect } from 'chai';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import {
   AuthService,
   ClusterService,
@@ -10,15 +9,20 @@ import {
   MaintenanceService,
   WatchService,
 } from '../../../gen/etcdserverpb/rpc.js';
+import { ImportServiceService } from '../../../gen/synod/admin/v1/admin.js';
 import { channelsToEtcd } from '../../../src/cli/migrate/clusters.js';
 import { Endpoints, MigrationError } from '../../../src/migration/endpoints.js';
 import { compareKeys } from '../../../src/migration/compare.js';
 import { parseAddress } from '../../../src/rpc/address.js';
 import { CallError } from '../../../src/rpc/call-error.js';
 import { duplexCall, openQuietChannel } from '../../../src/rpc/channel.js';
-import { failure, put, puts, range, remove, txn } from '../../api/etcd/etcd-client.js';
-import { RunningCommand } from '../../system/processes/command.js';
+import { initialAuth } from '../../../src/state/auth/auth.js';
+import { importStepToWire } from '../../../src/state/codec/administration-wire.js';
+import type { ImportAction } from '../../../src/state/import/steps.js';
+import { failure, put, range, remove } from '../../api/etcd/etcd-client.js';
+import { runCommand, RunningCommand } from '../../system/processes/command.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../../system/processes/temporary-directory.js';
+import { forClient, forLoopback, TestAuthority } from '../../support/certificates.js';
 import { etcdMembers, type EtcdMembers } from '../../support/etcd-members.js';
 import { stopProcesses } from '../../support/process.js';
 import { rejection } from '../../support/rejection.js';
@@ -43,12 +47,14 @@ describe('synod migrate', () => {
         'root',
         '--endpoints',
         synod.addresses.join(),
+        '--user',
+        'root',
         '--timeout',
         '1m',
         '--json',
         ...flags,
       ],
-      { SYNOD_FROM_PASSWORD: passwordOf('root') },
+      { SYNOD_FROM_PASSWORD: passwordOf('root'), SYNOD_PASSWORD: passwordOf('root') },
     );
   async function start(replicas: number) {
     directory = await temporaryDirectory();
@@ -62,7 +68,53 @@ describe('synod migrate', () => {
     await directory.remove();
   });
 
-  it('runs again after a kill, follows through failures of both clusters, and opens when the writes have stopped', async () => {
+  it('never opens Synod beside an etcd that accepts writes', async () => {
+    await start(1);
+    await callAt(etcd.address)(KVService.put, put('first', ''));
+    const plain = migrate();
+    plain.write('\n');
+    const { exit, stdout } = await plain.exited;
+    expect(`${exit} ${stdout}`).to.match(/^64 .*--fence/);
+    expect((await callAt(synod.address)(KVService.range, range('first'))).count).to.equal(0n);
+    expect(await failure(callAt(etcd.address)(KVService.put, put('late', '')))).to.equal('no error');
+  });
+
+  it('continues the move of an earlier release that has no fence, which cannot finish', async () => {
+    await start(1);
+    await callAt(etcd.address)(KVService.put, put('first', ''));
+    const send = (number: number, action: ImportAction) =>
+      failure(
+        callAt(synod.address)(ImportServiceService.apply, {
+          step: importStepToWire({ kind: 'import', run: 'earlier', number, action }),
+        }),
+      );
+    const { header } = await callAt(etcd.address)(MaintenanceService.status, {});
+    const flags = { isMove: true, isRestricted: false, isTrusted: false, hasMismatch: false };
+    const first = {
+      key: 'first',
+      value: '',
+      createRevision: 2,
+      modRevision: 2,
+      version: 1,
+      lease: undefined,
+    };
+    const steps: ImportAction[] = [
+      { kind: 'claim', sourceClusterId: String(header?.clusterId), ...flags },
+      { kind: 'begin', compactRevision: 0 },
+      { kind: 'changes', changes: [first], isComplete: true },
+    ];
+    for (const [index, action] of steps.entries()) expect(await send(index + 1, action)).to.equal('no error');
+    await synod.stop();
+    await synod.start();
+    expect(await send(4, { kind: 'finish', auth: initialAuth })).to.include('--fence');
+    await callAt(etcd.address)(KVService.put, put('late', ''));
+    const move = migrate('--fence');
+    move.write('\n');
+    await move.printed('stderr', /Synod is open/);
+    expect((await callAt(synod.address)(KVService.range, range('a', 'z'))).count).to.equal(2n);
+  });
+
+  it('runs again after a kill, and follows through failures of both clusters', async () => {
     await start(3);
     await fill(etcd.address);
     const before = await contentOf(etcd.address);
@@ -72,7 +124,7 @@ describe('synod migrate', () => {
       users: 2,
       obstacles: [],
     });
-    const first = migrate();
+    const first = migrate('--fence');
     await first.printed('stderr', /importing/);
     first.kill('SIGKILL');
     await first.exited;
@@ -82,7 +134,7 @@ describe('synod migrate', () => {
       expect(await failure(call(KVService.put, put('stray', '')))).to.include('closed to clients');
     }
 
-    const second = migrate();
+    const second = migrate('--fence');
     await second.printed('stderr', /ready for the changeover/);
     const leader = await synod.leader();
     await Promise.all([etcd.stop(), synod.daemons[leader]!.stop()]);
@@ -96,18 +148,56 @@ describe('synod migrate', () => {
       await call(KVService.put, put(`long${index}`.padEnd(400_000), ''));
     await call(KVService.deleteRange, remove('long', 'lonh'));
     await synod.start([leader]);
-    second.write('\n');
-    for (let count = 0; count < 3000 && !/waiting for the writes|is open/.test(second.stderr); count += 1) {
-      await call(KVService.put, put('straggler', String(count)));
-      await sleep(20);
-    }
-    const { exit, stdout, stderr } = await second.exited;
-    expect(exit, stdout + stderr).to.equal(0);
     const expected = await contentOf(etcd.address);
+    second.write('\n');
+    await second.printed('stderr', /Synod is open/);
     for (const address of synod.addresses) expect(await contentOf(address)).to.deep.equal(expected);
     expect(await failure((await loggedIn(synod.address, 'shop'))(KVService.put, put('shop/a', '')))).to.equal(
       'no error',
     );
+  });
+
+  it('moves no keys that only client certificates protect to a store without them, in either direction', async () => {
+    directory = await temporaryDirectory();
+    const authority = new TestAuthority();
+    try {
+      const server = authority.issue('server', { ...forLoopback, usages: ['server', 'client'] }).identity;
+      const { cert, key } = authority.issue('operator', forClient).identity;
+      const tls = [`--cert-file=${server.cert}`, `--key-file=${server.key}`, '--client-cert-auth'];
+      const flags = [...tls, `--trusted-ca-file=${authority.ca}`];
+      etcd = await etcdMembers('etcd', join(directory.path, 'etcd'), 1, flags, { hasTls: true });
+      synod = await etcdMembers('synod', join(directory.path, 'synod'), 1, flags, { hasTls: true });
+      await Promise.all([etcd.start(), synod.start()]);
+      const files = (prefix: string) => [
+        `${prefix}ca=${authority.ca}`,
+        `${prefix}cert=${cert}`,
+        `${prefix}key=${key}`,
+      ];
+      const forth = [
+        'migrate',
+        `--from=${etcd.tlsAddresses[0]}`,
+        ...files('--from-'),
+        `--endpoints=${synod.address}`,
+      ];
+      const back = [
+        'migrate-back',
+        '--to=127.0.0.1:1',
+        `--endpoints=${synod.tlsAddresses[0]}`,
+        ...files('--'),
+      ];
+      const commandLines = [
+        [...back, '--dry-run'],
+        [...back, '--snapshot', join(directory.path, 'back.db')],
+        [...forth, '--dry-run'],
+        [...forth, '--fence'],
+      ];
+      for (const words of commandLines) {
+        const { exit, stderr } = await runCommand(words, { input: '\n' });
+        expect(`${exit} ${stderr}`).to.match(/^3 [^]*--client-cert-auth/);
+      }
+    } finally {
+      await authority.remove();
+    }
   });
 
   it('fails a dry run with swapped addresses', async () => {
@@ -151,43 +241,19 @@ describe('synod migrate', () => {
       const { ID } = await call(LeaseService.leaseGrant, { ID: 0n, TTL: BigInt(2 + (index >> 1)) });
       await call(KVService.put, put(`service/${index}`, '', { lease: ID }));
     }
-    const command = migrate('--timeout', '10s');
+    const command = migrate('--fence');
     await command.printed('stderr', /ready for the changeover/);
     await command.until(
       'a lease has expired',
       async () => (await call(KVService.range, range('service/0'))).count === 0n,
     );
     command.write('\n');
-    const { exit, stdout, stderr } = await command.exited;
-    expect(exit, stdout + stderr).to.equal(0);
-    expect(stderr).to.include('without --fence');
-    const { revision, leases } = JSON.parse(stdout) as { revision: number; leases: number };
-    const services = range('service/', 'service0', { revision: BigInt(revision) });
+    await command.printed('stderr', /Synod is open/);
+    const { leases } = await callAt(synod.address)(LeaseService.leaseLeases, {});
+    const services = range('service/', 'service0');
     const { kvs } = await call(KVService.range, services);
     expect((await callAt(synod.address)(KVService.range, services)).kvs).to.deep.equal(kvs);
-    expect(leases).to.equal(kvs.length).and.be.above(0);
-  });
-
-  it('takes deletions of leased keys for writes', async () => {
-    await start(1);
-    const call = callAt(etcd.address);
-    await call(LeaseService.leaseGrant, { ID: 1n, TTL: 9000n });
-    for (let index = 0; index < 1000; index += 100)
-      await call(
-        KVService.txn,
-        txn(
-          [],
-          Array.from({ length: 100 }, (_, more) => puts(`k${index + more}`, '', { lease: 1n })),
-        ),
-      );
-    const command = migrate('--timeout', '3s');
-    await command.printed('stderr', /ready for the changeover/);
-    command.write('\n');
-    for (let index = 0; index < 1000 && command.exit === undefined; index += 1) {
-      await call(KVService.deleteRange, remove(`k${index}`));
-      await sleep(50);
-    }
-    expect(command.stdout).to.include('etcd still receives writes');
+    expect(leases.length).to.equal(kvs.length).and.be.above(0);
   });
 
   itWhenExhaustive('pings etcd so rarely that a call can wait without a response', async () => {
@@ -225,7 +291,10 @@ describe('synod migrate', () => {
     } finally {
       for (const channel of channels) channel.close();
     }
-    for (const { exit, stdout } of await Promise.all([migrate().exited, migrate('--dry-run').exited])) {
+    for (const { exit, stdout } of await Promise.all([
+      migrate('--fence').exited,
+      migrate('--dry-run').exited,
+    ])) {
       expect(stdout).to.include('Synod is not empty');
       expect(exit).to.equal(3);
     }

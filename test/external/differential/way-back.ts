@@ -1,5 +1,6 @@
 import { expect } from 'chai';
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { createHash } from 'node:crypto';
+import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import {
   AlarmRequest_AlarmAction as AlarmAction,
@@ -31,9 +32,16 @@ export const describeWayBack = (version: EtcdVersion) =>
     let synod: EtcdMembers;
     let etcd: EtcdMembers;
     let atSynod: CallMethod;
+    let synodFlags: string[];
 
     async function planEtcd(count: number, ...flags: string[]) {
       etcd = await etcdMembers('etcd', join(parent, 'etcd'), count, flags, version);
+    }
+
+    async function restartSynod(...flags: string[]) {
+      await synod.stop();
+      synodFlags = flags;
+      await synod.start();
     }
 
     const start = (flags: readonly string[], to = etcd.addresses, password = passwordOf('root')) =>
@@ -103,7 +111,8 @@ export const describeWayBack = (version: EtcdVersion) =>
       parent = mkdtempSync(join(directory.path, 'back-'));
       file = join(parent, 'back.db');
       const flags = ['--election-timeout=500', '--bcrypt-cost=4', '--max-request-bytes=8000000'];
-      synod = await etcdMembers('synod', join(parent, 'synod'), 1, flags);
+      synodFlags = [];
+      synod = await etcdMembers('synod', join(parent, 'synod'), 1, flags, { flagsOf: () => synodFlags });
       await synod.start();
       atSynod = callAt(synod.address);
       await atSynod(KVService.put, put('old', ''));
@@ -167,6 +176,22 @@ export const describeWayBack = (version: EtcdVersion) =>
       await run(0, '--dry-run', ...asRoot);
       await restoreUnwatched(...asRoot);
       await goBack(0, ...asRoot);
+    });
+
+    it('refuses a cluster that only an access file protects, until stored users are enabled', async () => {
+      const access = join(parent, 'access.json');
+      const tokenHashes = [createHash('sha256').update(passwordOf('root')).digest('hex')];
+      writeFileSync(access, JSON.stringify({ users: { admin: { roles: ['root'], tokenHashes } } }));
+      await restartSynod('--access', access);
+      const asAdmin = ['--user', 'admin', '--to-user', 'root'];
+      for (const action of [['--dry-run'], ['--snapshot', file], ['--snapshot', file, '--accept-loss']])
+        expect(await run(3, ...action, ...asAdmin)).to.include('etcdctl auth enable');
+      await enableAuth(callAt(synod.address, passwordOf('root')));
+      await restoreUnwatched(...asAdmin);
+      await goBack(0, ...asAdmin);
+      expect(await failure(callAt(etcd.address)(KVService.range, range('old')))).to.include(
+        'user name is empty',
+      );
     });
 
     it('checks the path of the snapshot in a dry run', async () => {

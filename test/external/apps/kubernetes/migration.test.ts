@@ -154,19 +154,17 @@ describe('a control plane of Kubernetes', function () {
     survives('migration', async () => {
       const synod = await newCluster('synod');
       await synod.start();
-      const migrate = new RunningCommand([
-        'migrate',
-        '--from',
-        cluster.addresses.join(),
-        '--endpoints',
-        synod.addresses.join(),
-      ]);
+      const words = ['migrate', '--from', cluster.addresses.join(), '--endpoints', synod.addresses.join()];
+      const migrate = new RunningCommand([...words, '--fence']);
       await migrate.printed('stderr', /ready for the changeover/);
       balancer.directTo(undefined);
       migrate.write('\n');
-      const { exit, stderr } = await migrate.exited;
-      expect(exit, stderr).to.equal(0);
+      await migrate.printed('stderr', /Synod is open/);
       await switchTo(synod);
+      for (const command of [new RunningCommand([...words, '--confirm']), migrate]) {
+        const { exit, stderr } = await command.exited;
+        expect(exit, stderr).to.equal(0);
+      }
     }));
 
   it("survives the kill of Synod's leader and a rolling restart", () =>

@@ -25,7 +25,7 @@ const rulesFor = (etcd: string, restorer: string, fenceFlags: string): Rule[] =>
   },
   { command: 'synod etcd', on: all, ready: /^replica \d+ pid /m },
   {
-    command: '--fence --dry-run',
+    command: 'migrate --connections move.yaml --dry-run',
     before: `printf %s ${quoted(connectionsFile())} > move.yaml && eventually client root 3479 endpoint health`,
     append: fenceFlags,
     prints: /^users +2$/m,

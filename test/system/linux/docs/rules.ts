@@ -86,13 +86,11 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
   'docs/start/tutorial.md': tutorial,
   'docs/reference/migration.md': [
     {
-      command: 'new.synod',
+      command: 'save etcd.db',
       // A replica of Synod stands in for etcd.
       before: `synod serve --id 1 --peers 1=127.0.0.1:2479 & old=$!; serving 2379 && etcdctl put app/a b`,
-      ready: listening,
+      after: 'kill $(pid_at 2379); wait $old; true',
     },
-    { command: 'synod migrate', append: '<<< ""', prints: /^keys +1$/m },
-    { command: 'save etcd.db', after: 'kill $(pid_at 2379); wait $old; true' },
     {
       command: 'etcd --data-dir restored',
       ready: listening,
