@@ -55,7 +55,7 @@ export interface StoreMethods {
 
 /** The calls of these services belong to group 1. */
 const rootServices =
-  /^\/(etcdserverpb\.(Lease|Auth)|synod\.shard\.v1\.ShardService|synod\.quota\.v1\.QuotaService)\//;
+  /^\/(etcdserverpb\.(Lease|Auth)|synod\.admin\.v1\.AccessService|synod\.shard\.v1\.ShardService|synod\.quota\.v1\.QuotaService)\//;
 const keyServices = /^\/(etcdserverpb\.KV|synod\.kv\.v1\.KVService)\//;
 
 /** All methods that clients call on a replica, in a real process and in a simulated one. */

@@ -20,6 +20,7 @@ import { simDefinition } from './sim/definition.js';
 import { snapshotDefinition } from './snapshot/definition.js';
 import { statusDefinition } from './status/definition.js';
 import type { Terminal } from './terminal.js';
+import { unprotectDefinition } from './unprotect/definition.js';
 import { usageDefinitions } from './usage/definition.js';
 import { versionDefinition } from './version/definition.js';
 
@@ -39,6 +40,7 @@ const clientDefinitions = (): Definition[] => [
     memberDefinition(),
     groupDefinition(),
     shardDefinition(),
+    unprotectDefinition(),
   ]),
 ];
 

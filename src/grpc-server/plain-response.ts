@@ -10,8 +10,14 @@ export interface Page {
   readonly text: string;
 }
 
+/** The parts of a request that can identify its client. */
+export interface PageClient {
+  readonly authorization: string | undefined;
+  readonly connection: object;
+}
+
 /** Returns the page at a path with its query, or undefined if the request needs HTTP/1.1. */
-export type PageAt = (target: string) => Promise<Page> | undefined;
+export type PageAt = (target: string, client: PageClient) => Promise<Page> | undefined;
 
 export const textPage = (status: number, line: string): Page => ({
   status,
@@ -26,7 +32,7 @@ export class PlainResponse extends Stream {
     id: number,
     host: StreamHost,
     private readonly method: string,
-    private readonly load: () => Page | Promise<Page> | undefined,
+    private readonly load: (connection: object) => Page | Promise<Page> | undefined,
   ) {
     super(id, host);
   }
@@ -41,7 +47,7 @@ export class PlainResponse extends Stream {
   }
 
   receiveEnd(): void {
-    const page = this.load();
+    const page = this.load(this.host.socket);
     if (page === undefined) this.reset(errorCode.http11Required);
     else if (page instanceof Promise)
       page.then((loaded) => this.send(loaded)).catch(() => this.reset(errorCode.internalError));

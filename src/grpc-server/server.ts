@@ -266,7 +266,10 @@ export class GrpcServer {
     if (api !== undefined && isPathOf(api, request.path))
       return expecting(request.contentLength, (id, host) => new Http2Exchange(id, host, request, api));
     if (pageAt !== undefined && ['GET', 'HEAD', 'OPTIONS'].includes(request.method))
-      return responding(request, () => pageAt(request.path));
+      return responding(request, (connection) => {
+        const authorization = request.fields.find(({ name }) => name === 'authorization')?.value;
+        return pageAt(request.path, { authorization, connection });
+      });
     // Browsers choose HTTP/2 with TLS, but the calls of the live page need HTTP/1.1.
     if (this.http1 !== undefined && isBrowser(request)) return responding(request, () => undefined);
     return responding(request, () =>
@@ -317,7 +320,7 @@ const isGrpc = (contentType = ''): boolean => /^application\/grpc(?:[+;]|$)/.tes
 
 const responding = (
   { method, contentLength }: HttpRequest,
-  load: () => Page | Promise<Page> | undefined,
+  load: (connection: object) => Page | Promise<Page> | undefined,
 ): OpenStream => expecting(contentLength, (id, host) => new PlainResponse(id, host, method, load));
 
 const isBrowser = ({ fields }: HttpRequest): boolean => fields.some(({ name }) => name === 'sec-fetch-mode');

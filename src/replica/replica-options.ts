@@ -42,6 +42,8 @@ export interface ReplicaSettings {
   readonly initialStateVersion?: number;
   /** Keeps the cluster at its current state version, so that older software can still run it. Default false. */
   readonly holdStateVersion?: boolean;
+  /** While true, the replica serves no client if the cluster needs an access file. Default false. */
+  readonly lacksAccessFile?: boolean;
   /** Former peers do not stop a lone founder (R27). Default false. */
   readonly keepCluster?: boolean;
   /** At its first start, a lone founder waits for calls of former peers before it serves. Default false. */

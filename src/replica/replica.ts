@@ -1,5 +1,11 @@
 import type { MemoryPlan } from '../runtime/memory-plan.js';
-import { closureOf, isClosed, type Login } from '../state/administration.js';
+import {
+  closureOf,
+  isClosed,
+  missingAccessFile,
+  needsAccessFile,
+  type Login,
+} from '../state/administration.js';
 import type { SavedKeys } from '../state/snapshot/saved-keys.js';
 import type { StateView } from '../state/snapshot/writer.js';
 import { isHeld } from '../state/import/changeover.js';
@@ -485,7 +491,13 @@ export class Replica<Opened extends Engine = Engine> {
 
   /** Whether requests to this replica can succeed now. Every signal of readiness reports this. */
   get serving(): boolean {
-    return this.#participates && this.#readTrouble === '';
+    return this.#participates && this.#readTrouble === '' && this.#accessTrouble === '';
+  }
+
+  /** Such a replica still votes. */
+  get #accessTrouble(): string {
+    const isMissing = this.#settings.lacksAccessFile === true && needsAccessFile(this.#state.administration);
+    return isMissing ? missingAccessFile : '';
   }
 
   /** A trial is closed to clients, so slow reads must not take the replica away from the import. */
@@ -525,7 +537,8 @@ export class Replica<Opened extends Engine = Engine> {
       directory: this.#settings.directory,
       agreedCheckpoint: this.#divergenceDetector.agreed,
       digestChecks: { ...this.#divergenceDetector.checks },
-      unavailableReason: this.#unavailableReason() || this.#readTrouble || this.warning(),
+      unavailableReason:
+        this.#accessTrouble || this.#unavailableReason() || this.#readTrouble || this.warning(),
     });
   }
 

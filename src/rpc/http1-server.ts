@@ -24,7 +24,10 @@ export function http1Server(answer: RequestListener, pageAt: PageAt, api?: HttpA
       send(response.setHeader('allow', methods.join(', ')), textPage(405, 'Method not allowed.'));
       return;
     }
-    const page = pageAt(request.url ?? '/');
+    const page = pageAt(request.url ?? '/', {
+      authorization: request.headers.authorization,
+      connection: request.socket,
+    });
     if (page === undefined) answer(request, response);
     else page.then((loaded) => send(response, loaded)).catch(() => response.destroy());
   });

@@ -89,6 +89,7 @@ export type LogEvent =
   | 'backup-ready'
   | 'access-changed'
   | 'access-file-invalid'
+  | 'access-file-missing'
   | 'certificate-expires'
   | 'certificates-renewed'
   | 'certificate-not-yet-valid'

@@ -1,3 +1,4 @@
+import { recordProtection, reportMissingFile } from '../api/access/protection.js';
 import { compactByPolicy } from '../api/etcd/auto-compaction.js';
 import { realClock } from '../nodejs/clock.js';
 import { leastMemoryBytes, memoryLimitBytes, usableHeapBytes } from '../nodejs/memory.js';
@@ -100,13 +101,14 @@ export async function runReplica(config: ReplicaConfig): Promise<VotingReplica> 
     const engine = engineNamed(storage.engine);
     const settings = settingsOf(config, node, { ...storage, diskBytes });
     const loneClusterId = loneClusterIdOf(config, storage);
+    const lacksAccessFile = config.access === undefined;
     const trail = trailDirectory && {
       disk: trailDirectory.disk,
       sizeOf: trailDirectory.sizeOf,
       limitBytes: config.trail.maxBytes ?? defaultTrailBytes,
       ageLimitMs: config.trail.maxAgeMs,
     };
-    const opened = await engine.openReplica({ ...settings, loneClusterId, trail }, (peer) =>
+    const opened = await engine.openReplica({ ...settings, loneClusterId, trail, lacksAccessFile }, (peer) =>
       node.channels.open(peer),
     );
     replica = opened.replica;
@@ -142,6 +144,8 @@ export async function runReplica(config: ReplicaConfig): Promise<VotingReplica> 
       trailWriter?.isFailing === true ? 'the audit trail cannot be written; check its directory' : '';
     replica.warning = () => [node.monitoring.backups?.trouble, trailTrouble()].filter(Boolean).join(', and ');
     backingUp = node.monitoring.backups?.run(closing.signal);
+    if (lacksAccessFile) reportMissingFile(replica, logger);
+    else void recordProtection(replica, realClock, closing.signal);
     if (config.compaction !== undefined)
       void compactByPolicy(replica, config.compaction, realClock, closing.signal);
     if (cluster.kind === 'joiner')

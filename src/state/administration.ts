@@ -70,6 +70,16 @@ export function closureOf({ isImporting, freeze }: Administration): string {
   return isImporting ? 'closed to clients until `synod migrate` completes' : '';
 }
 
+/**
+ * Whether only an access file can decide who may use the store. An unfinished import has rules of its own, under which a replica needs no
+ * file; see `checkCopyAccess`.
+ */
+export const needsAccessFile = ({ auth, isImporting }: Administration): boolean =>
+  auth.isProtected === true && !auth.isEnabled && !isImporting;
+
+export const missingAccessFile =
+  'an access file protects this cluster, and this replica has none; restart it with --access FILE';
+
 /** How the permissions for a write were checked by the replica that received it. */
 export interface Issuer {
   readonly fence: number;

@@ -37,10 +37,16 @@ function transactionName({ compares, success }: Transaction): string {
   return only === 'put' || only === 'delete' ? only : 'transaction';
 }
 
+const authOperations: Partial<Record<AuthChange['action'], string>> = {
+  enable: 'enable-auth',
+  disable: 'disable-auth',
+  open: 'disable-auth',
+};
+
 function authFields({ action, user, role, permission }: AuthChange): Fields {
   const access = Object.entries(permissionTypes).find(([, type]) => type === permission?.type)?.[0];
   return {
-    operation: action === 'enable' || action === 'disable' ? `${action}-auth` : action,
+    operation: authOperations[action] ?? action,
     ...bytesFields('name', user === '' ? undefined : user),
     ...bytesFields('role', role === '' ? undefined : role),
     access: action === 'grant-permission' ? access : undefined,

@@ -36,6 +36,7 @@ const forClients = [
 ];
 const ofEtcd = [
   ...['KV', 'Watch', 'Lease', 'Maintenance', 'Cluster', 'Auth'].map((name) => `etcdserverpb.${name}`),
+  'synod.admin.v1.AccessService',
   'synod.admin.v1.ImportService',
   'synod.shard.v1.ShardService',
   'synod.usage.v1.UsageService',

@@ -1,5 +1,9 @@
 import { expect } from 'chai';
 import { AuthService, KVService, MaintenanceService, WatchService } from '../../gen/etcdserverpb/rpc.js';
+import { recordProtection } from '../../src/api/access/protection.js';
+import { internalCall } from '../../src/api/call/call.js';
+import { taskRunner } from '../../src/api/call/pipeline.js';
+import { changeTask, unchanged } from '../../src/api/call/task.js';
 import type { Stub } from '../../src/api/table.js';
 import { CallError, toCallError } from '../../src/rpc/call-error.js';
 import { metadataOf } from '../../src/rpc/metadata.js';
@@ -7,6 +11,7 @@ import { Cancellation } from '../../src/runtime/cancellation.js';
 import { reads, secretKey } from '../../src/sim/auth/requests.js';
 import { simulate } from '../../src/sim/simulate.js';
 import { put, range } from '../api/etcd/etcd-client.js';
+import { putting, transaction } from '../state/driven-state.js';
 import { rejection } from '../support/rejection.js';
 import { isExhaustive, seed } from '../support/run-settings.js';
 import { SimulatedCluster } from '../support/simulated-cluster.js';
@@ -107,6 +112,31 @@ describe('a client without credentials', () => {
       expect(stream.values).to.deep.equal([]);
       const { kvs } = await callAt(cluster, 4, 'root')(KVService.range, range(secretKey));
       expect(kvs[0]!.value.toString()).to.equal('after Auth');
+    });
+
+  for (const engine of ['omnipaxos', 'paxos'] as const)
+    it(`reads and writes nothing at a replica that has missed the mark of an access file: ${engine}`, async () => {
+      const cluster = await SimulatedCluster.start({ engine, seed, enablesAuth: true });
+      const stream = watchStream(cluster, 3);
+      stream.create();
+      cluster.isolate(3);
+      await cluster.pass(2000);
+      const { clock } = cluster.simulation.newProcess('replica with a file');
+      await cluster.run(recordProtection(cluster.replica(1), clock, new Cancellation()));
+      const secret = changeTask(transaction(putting(secretKey, 'secret')), unchanged);
+      await cluster.run(taskRunner(cluster.replica(1)).run(secret, internalCall()));
+
+      const table = tableAt(cluster, 3);
+      const calls = [
+        table.call(KVService.range, range(secretKey), contextOf()),
+        table.call(KVService.put, put(secretKey, 'changed'), contextOf()),
+      ].map((call) => rejection(call, CallError));
+      cluster.heal();
+      for (const { message } of await cluster.run(Promise.all(calls)))
+        expect(message).to.include('--access FILE');
+      await cluster.pass(1000);
+      expect(stream.values).to.deep.equal([]);
+      expect(stream.end?.code).to.equal('UNAVAILABLE');
     });
 
   it('loses a watch from a time without Auth, also on a stream that was opened with Auth', async () => {

@@ -1,7 +1,10 @@
 import { CallError } from '../../rpc/call-error.js';
 import { certificateName } from '../../rpc/certificate-name.js';
 import { loginKey } from '../../rpc/metadata.js';
+import { missingAccessFile, needsAccessFile } from '../../state/administration.js';
+import { everyKey } from '../../state/mvcc/key-range.js';
 import type { MethodContext } from '../call/context.js';
+import { FinalError } from '../call/errors.js';
 import type { AccessFile } from './access-file.js';
 import type { Policy, User } from './policy.js';
 import { Rights } from './rights.js';
@@ -32,6 +35,10 @@ const notExecuted = (reason: string): CallError =>
 export const noState = (): CallError =>
   notExecuted('this replica has not received the state of the cluster yet');
 
+/** Clients then try another replica. */
+export const noAccessFile = (): CallError =>
+  new FinalError({ code: 'UNAVAILABLE', reason: 'NOT_PROPOSED', message: missingAccessFile });
+
 /** Decides who may do what, by the access file and by the users of the Auth API. */
 export class AccessControl {
   /** Tokens that were valid, so that their next calls need no hash and no check of a signature. */
@@ -45,7 +52,16 @@ export class AccessControl {
 
   /** While false, every client may do everything. */
   get isOn(): boolean {
-    return this.file !== undefined || this.stored?.auth.isEnabled === true;
+    return this.file !== undefined || this.stored?.auth.isEnabled === true || this.lacksFile;
+  }
+
+  /** While true, no client is a user. */
+  get lacksFile(): boolean {
+    return (
+      this.file === undefined &&
+      this.stored !== undefined &&
+      needsAccessFile(this.stored.replica.administration)
+    );
   }
 
   /** While false, the replica cannot know whether Auth is enabled, and admits no client. An access file needs no state. */
@@ -58,14 +74,22 @@ export class AccessControl {
     return this.isOn ? this.#identifier(credentials)() : undefined;
   }
 
+  /** Whether a client may learn the name of any key. */
+  readsAllKeys(credentials: Credentials): boolean {
+    const user = this.hasState ? this.userOf(credentials) : noState();
+    return user === undefined || (!(user instanceof CallError) && user.read.covers(everyKey));
+  }
+
   /** Returns the rights of the client of one call or stream. They can change while a stream is open. */
   rightsOf(credentials: Credentials): Rights {
     const identify = this.#identifier(credentials);
+    const recall = (known: User): User | undefined =>
+      this.lacksFile ? undefined : this.stored?.recall(known);
     return new Rights(() => {
       const user = identify();
       if (user instanceof CallError) throw user;
       return user;
-    }, !this.dependsOnLog(credentials));
+    }, recall);
   }
 
   /** Whether a decision about this client can differ once the replica has applied more of the log. */
@@ -101,6 +125,7 @@ export class AccessControl {
       token === undefined ? () => this.#byCertificate(credentials) : this.#byToken(token, credentials);
     const hasPassword = credentials.metadata.get(loginKey) !== undefined;
     return () => {
+      if (this.lacksFile) return noAccessFile();
       const user = find();
       if (
         hasPassword &&

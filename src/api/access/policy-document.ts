@@ -23,7 +23,7 @@ const document = z
   .strictObject({
     users: z.record(z.string().min(1), user),
     roles: z.record(z.string().min(1), role).default({}),
-    compact: z.enum(['root', 'writers'], { error: 'expected "root" or "writers"' }).default('writers'),
+    compact: z.enum(['root', 'writers'], { error: 'expected "root" or "writers"' }).default('root'),
   })
   .superRefine(({ users, roles }, context) => {
     const problem = (path: (string | number)[], message: string) =>
@@ -82,7 +82,7 @@ export function parsePolicy(text: string): Policy {
         read: new KeySet(granted.flatMap(({ read }) => read)),
         write: new KeySet(granted.flatMap(({ write }) => write)),
         isAdmin: granted.some(({ isAdmin }) => isAdmin),
-        needsAdminToCompact: compact === 'root',
+        mayCompact: compact === 'writers' && granted.some(({ write }) => write.length > 0),
       };
     }),
   );

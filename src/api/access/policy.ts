@@ -8,12 +8,16 @@ export interface User {
   readonly write: KeySet;
   /** Snapshots of the whole state. */
   readonly isAdmin: boolean;
-  /** Default: every user that may write can compact the history. */
-  readonly needsAdminToCompact?: boolean;
+  /** Whether it may compact the history of all keys without the role `root`. */
+  readonly mayCompact?: boolean;
   /** SHA-256 hashes of the tokens that identify the user. */
   readonly tokenHashes: readonly Uint8Array[];
   /** Present for a user of the Auth API. `isOutdated`: its token is too old for requests with keys. */
-  readonly stored?: { readonly name: string; readonly isOutdated: boolean };
+  readonly stored?: {
+    readonly name: string;
+    readonly isOutdated: boolean;
+    readonly tokensFrom?: number | undefined;
+  };
 }
 
 export const hashToken = (token: string): Uint8Array => createHash('sha256').update(token).digest();

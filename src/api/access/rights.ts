@@ -59,14 +59,16 @@ export const permissionDenied = ({ name }: Pick<User, 'name'>, action: string): 
 /** The checks for the requests of one client. Each returns the user, or throws a `CallError`, which contains no key. */
 export class Rights {
   #assumed: User | undefined;
+  /** The user at the last read that was permitted. */
+  #reader: User | undefined;
 
   /**
    * @param identify returns the client's user with its current rights, or throws if the client is not authenticated
-   * @param isOfFile does not change, so that a token that is removed from the access file is not taken for that of a login
+   * @param recall see `StoredUsers.recall`
    */
   constructor(
     private readonly identify: () => User,
-    private readonly isOfFile = false,
+    private readonly recall: (known: User) => User | undefined = () => undefined,
   ) {}
 
   user(): User {
@@ -121,12 +123,15 @@ export class Rights {
     // Some requests read no key, but the leases or the revision of the store.
     if ((user.read.isEmpty && !mayHaveLeases(user)) || !isCovered(user.read, ranges))
       throw permissionDenied(user, 'read these keys');
+    this.#reader = user;
     return user;
   }
 
-  /** For the events of an open watch. As in etcd, users of the Auth API are checked only when they create it. */
+  /** For the events of an open watch. As in etcd, it outlasts the expiry of its token, but not a revocation or the loss of its permission. */
   checkWatching(range: KeyRange): void {
-    if (this.isOfFile) this.checkRead([range]);
+    const user = this.#reader && this.recall(this.#reader);
+    if (user === undefined) this.checkRead([range]);
+    else if (!user.read.covers(range)) throw permissionDenied(user, 'read these keys');
   }
 
   /** @param reveals the keys whose previous values the response will contain */
@@ -162,6 +167,6 @@ function permitsOperation(user: User, operation: SessionOperation, keysOf: KeysO
     case 'change-quota':
       return user.isAdmin;
     case 'compact':
-      return user.needsAdminToCompact === true ? user.isAdmin : !user.write.isEmpty;
+      return user.isAdmin || user.mayCompact === true;
   }
 }

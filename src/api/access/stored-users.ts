@@ -39,12 +39,19 @@ export class StoredUsers {
       read,
       write,
       isAdmin,
-      needsAdminToCompact: true,
       tokenHashes: [],
-      stored: { name, isOutdated },
+      stored: { name, isOutdated, tokensFrom: auth.users.get(name)?.tokensFrom },
     };
     if (auth.users.has(name)) this.#known.users.set(name, user);
     return user;
+  }
+
+  /** Returns a user with its present permissions; undefined if it is not stored, or if its tokens have been revoked since. */
+  recall({ stored }: User): User | undefined {
+    const user = stored && this.auth.users.get(stored.name);
+    return user !== undefined && user.tokensFrom === stored?.tokensFrom
+      ? this.userNamed(stored.name)
+      : undefined;
   }
 
   /** Returns a function that finds the user of a token; undefined if the token is not valid at that time. */

@@ -1,3 +1,4 @@
+import { AccessServiceService as accessService } from '../../../gen/synod/admin/v1/admin.js';
 import {
   AuthService as service,
   type AuthenticateRequest,
@@ -12,7 +13,7 @@ import type { CallError } from '../../rpc/call-error.js';
 import type { Login } from '../../state/administration.js';
 import { authBytes, byName, root, rootPermission, type Auth } from '../../state/auth/auth.js';
 import { noArguments, type AuthChange } from '../../state/auth/changes.js';
-import type { AccessControl } from '../access/access-control.js';
+import { noAccessFile, type AccessControl } from '../access/access-control.js';
 import { shownName, storedName, type StoredUsers } from '../access/stored-users.js';
 import { Unidentified } from '../access/unidentified.js';
 import { barrier, frontendFor, rightsOf, type Call } from '../call/call.js';
@@ -21,7 +22,7 @@ import { changeTask, unchanged, type TaskRunner } from '../call/task.js';
 import { untimed } from '../call/untimed.js';
 import { unary, type Method } from '../method.js';
 import { note } from '../trail/events.js';
-import { authErrors, notOffered, refusalError } from './errors.js';
+import { authErrors, notOffered, notUpgraded, refusalError } from './errors.js';
 import { Headers } from './header.js';
 
 /** bcrypt ignores the rest. */
@@ -81,6 +82,7 @@ export class AuthApi {
     const user = storedName(name);
     await barrier(call, this.backend);
     if (this.access?.isOn !== true) throw authErrors.notEnabled();
+    if (this.access.lacksFile) throw noAccessFile();
     const { passwords, tokens } = this.#stored;
     const found = this.#auth.users.get(user);
     if (found !== undefined && found.passwordHash === undefined)
@@ -110,6 +112,19 @@ export class AuthApi {
     const passwordHash =
       password !== '' && hashedPassword === '' ? await this.#hash(password, call) : given.toString('latin1');
     return this.change('change-password', { user: name, passwordHash }, call);
+  }
+
+  /** At a replica without an access file, root asks for an open cluster, and not for one that serves no client. */
+  disable(call: Call): Promise<Headed> {
+    const opens = this.access?.file === undefined && this.#auth.isProtected === true;
+    return this.change(opens ? 'open' : 'disable', {}, call);
+  }
+
+  async unprotect(call: Call): Promise<Headed> {
+    await barrier(call, this.backend);
+    if (!this.backend.view().recordsProtection)
+      throw notUpgraded('the cluster does not record its protection');
+    return this.change('unprotect', {}, call);
   }
 
   /** @param given has names as text */
@@ -167,7 +182,8 @@ export function authMethods(api: AuthApi, traits: Omit<Traits, 'permission'>): M
     unary(service.authStatus, anyone, (_, call) => api.status(call)),
     unary(service.authenticate, anyone, (request, call) => api.authenticate(request, call)),
     unary(service.authEnable, admin, (_, call) => api.change('enable', {}, call)),
-    unary(service.authDisable, admin, (_, call) => api.change('disable', {}, call)),
+    unary(service.authDisable, admin, (_, call) => api.disable(call)),
+    unary(accessService.unprotect, admin, (_, call) => api.unprotect(call)),
     unary(service.userAdd, admin, (request, call) => api.addUser(request, call)),
     unary(service.userChangePassword, admin, (request, call) => api.changePassword(request, call)),
     unary(service.userDelete, admin, ({ name }, call) => api.change('delete-user', { user: name }, call)),

@@ -5,6 +5,7 @@
  */
 import type { ServiceBackend } from '../../replica/requests/service-backend.js';
 import { CallError } from '../../rpc/call-error.js';
+import { needsCredentials } from '../../state/auth/auth.js';
 import type { MethodContext } from '../call/context.js';
 import { replyOfUnary } from '../call/pipeline.js';
 import { notSent } from './group-stream.js';
@@ -31,7 +32,7 @@ export async function executeAnonymously(
   if (!['span', 'renewal', 'space', 'traffic', 'quotas', 'trailChanges'].includes(query.$case))
     return execute(query, context.signal);
   const check = (): void => {
-    if (replica.view().administration.auth.isEnabled) throw refusal();
+    if (needsCredentials(replica.view().administration.auth)) throw refusal();
   };
   if (query.$case === 'renewal') await replica.frontend.read(false, context);
   check();

@@ -8,6 +8,7 @@ import type { ApplyIn, LocalGroup } from '../../replica/shards/local-group.js';
 import type { OpenDuplex } from '../../rpc/call.js';
 import { CallError } from '../../rpc/call-error.js';
 import { bufferOf } from '../../runtime/bytes.js';
+import { needsCredentials } from '../../state/auth/auth.js';
 import { groupOf } from '../../state/shards/map.js';
 import { mapOf } from '../../state/shards/map-versions.js';
 import { GroupStream, notSent, whole, type Outgoing } from './group-stream.js';
@@ -48,9 +49,9 @@ export class GroupLinks {
     });
   }
 
-  /** Whether this replica has applied `AuthEnable`. */
+  /** Whether this replica has applied `AuthEnable` or the mark of protection, after which it checks every client. */
   get hasAuth(): boolean {
-    return this.local.options.state.administration.auth.isEnabled;
+    return needsCredentials(this.local.options.state.administration.auth);
   }
 
   /** As `begin`, for a call without `hold`. */

@@ -4,7 +4,7 @@
  */
 
 import type { Frame, UsersBound } from '../../../gen/synod/archive/v1/archive.js';
-import type { Auth } from '../../state/auth/auth.js';
+import { needsCredentials, type Auth } from '../../state/auth/auth.js';
 import { decodeAdministration } from '../../state/codec/administration-wire.js';
 import { recordsThrough, wasOnTime, type ReplayRange } from './frames.js';
 
@@ -97,7 +97,7 @@ class Bounds {
 }
 
 function saferEnd(earlier: Auth, later: Auth): GapEnd {
-  return earlier.isEnabled && !later.isEnabled ? 'earlier' : 'later';
+  return needsCredentials(earlier) && !needsCredentials(later) ? 'earlier' : 'later';
 }
 
 /** @param choice counts only if the revision is in a gap */
@@ -115,7 +115,10 @@ export async function usersAtRevision(range: ReplayRange, choice?: GapEnd): Prom
   const taken = later === undefined ? 'earlier' : (choice ?? saferEnd(earlier.auth, later.auth));
   const { auth } = { earlier, later }[taken] ?? earlier;
   const isBrief = bounds.isCoarse && wasOnTime(range);
-  const needsChoice = !auth.isEnabled && choice !== taken && !isBrief;
-  const wasEnabled = { earlier: earlier.auth.isEnabled, later: later?.auth.isEnabled };
+  const needsChoice = !needsCredentials(auth) && choice !== taken && !isBrief;
+  const wasEnabled = {
+    earlier: needsCredentials(earlier.auth),
+    later: later && needsCredentials(later.auth),
+  };
   return { auth, gap: { wasEnabled, taken, needsChoice }, isEnabledNext: false };
 }

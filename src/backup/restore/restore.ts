@@ -12,6 +12,7 @@ import { openDataDirectory } from '../../replica/directory/data-directory.js';
 import type { StateFileOptions } from '../../replica/state-file/incoming.js';
 import { incarnation, replicaId, type Slot } from '../../replicated-log/ids.js';
 import type { Member } from '../../replicated-log/peer-registry.js';
+import { needsAccessFile } from '../../state/administration.js';
 import { isProvenCopy } from '../../state/import/steps.js';
 import { defaultRevisionBump, defaultSessionParameters, restoredRevisionLimit } from '../../state/limits.js';
 import type { KeyValueStateMachine } from '../../state/machine.js';
@@ -55,6 +56,8 @@ export interface RestoredSnapshot {
   readonly digest: string;
   /** Derived from the file, the bump and the member list, so that members with different states refuse each other (R11). */
   readonly clusterId: string;
+  /** Whether its replicas serve clients only with an access file. */
+  readonly needsAccessFile: boolean;
 }
 
 /**
@@ -87,7 +90,8 @@ async function restoreWith(
     bumpRevision,
   );
   place?.(clusterId, `${bumpRevision} ${clusterToken}`);
-  return { ...(await initializeDirectory(options, members, clusterId, state, scratch)), completeThrough };
+  const written = await initializeDirectory(options, members, clusterId, state, scratch);
+  return { ...written, completeThrough, needsAccessFile: needsAccessFile(state.administration) };
 }
 
 /** @throws SnapshotError */
@@ -133,7 +137,7 @@ async function initializeDirectory(
   clusterId: string,
   state: KeyValueStateMachine,
   scratch: StateFileOptions,
-): Promise<Omit<RestoredSnapshot, 'completeThrough'>> {
+): Promise<Omit<RestoredSnapshot, 'completeThrough' | 'needsAccessFile'>> {
   const snapshot = state.snapshot();
   const { through, digest } = snapshot;
   if (through === undefined) throw new SnapshotError(`${path} contains no applied slot`);

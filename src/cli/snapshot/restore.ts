@@ -82,7 +82,7 @@ export async function restoreCommand(
   if (archived) for (const note of completionNotes(file, flags, archived)) terminal.note(note);
   const founders = target.layout === undefined ? foundersAdvice(target.peers.length) : undefined;
   if (founders !== undefined) terminal.note(founders);
-  terminal.note(target.next(clusterId));
+  terminal.note(target.next(restored));
   // A replica can have deleted the backup by now. The restore is complete without the advice.
   const groups = await savedGroups(archived ? [archived.moment.file.path] : paths).catch(() => []);
   const advice = groupAdvice(groups, flags.group);
@@ -177,7 +177,7 @@ interface Target {
   /** Set for a whole cluster for `dev`. */
   readonly layout: { readonly replicas: number; readonly port: number } | undefined;
   /** The command that starts the cluster. */
-  readonly next: (clusterId: string) => string;
+  readonly next: (restored: Restored) => string;
 }
 
 /** @throws CommandFailure unless the flags specify a single replica or a whole cluster */
@@ -194,8 +194,8 @@ function targetOf({ dataDir, id, peers, replicas, port, at, atRevision }: Restor
         directory: replicaDirectory(dataDir, member.id),
       })),
       layout: { replicas, port },
-      next: () =>
-        `start the cluster with:\n  ${ownCommand()} dev --data-dir ${dataDir} --replicas ${replicas} --port ${port}`,
+      next: ({ needsAccessFile }) =>
+        `start the cluster with:\n  ${needsAccessFile ? 'SYNOD_ACCESS=FILE ' : ''}${ownCommand()} dev --data-dir ${dataDir} --replicas ${replicas} --port ${port}`,
     };
   }
   if (id === undefined || peers === undefined) {
@@ -206,9 +206,9 @@ function targetOf({ dataDir, id, peers, replicas, port, at, atRevision }: Restor
     peers,
     directories: [{ id, directory: dataDir }],
     layout: undefined,
-    next: (clusterId) =>
+    next: ({ clusterId, needsAccessFile }) =>
       `${(at ?? atRevision) === undefined ? 'restore the other replicas from the same file and with the same --bump-revision; ' : ''}start this one without --join, and with the flags below in place of its old ones. ` +
       'They are not complete: keep all its other settings, such as those of TLS, client addresses and backups:\n' +
-      `  ${ownCommand()} serve --id ${id} --peers ${list} --cluster-id ${clusterId} --data-dir ${dataDir}`,
+      `  ${ownCommand()} serve --id ${id} --peers ${list} --cluster-id ${clusterId} --data-dir ${dataDir}${needsAccessFile ? ' --access FILE' : ''}`,
   };
 }

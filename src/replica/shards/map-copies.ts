@@ -13,15 +13,15 @@ interface Confirmed {
   readonly stamp: number;
   readonly map: ShardMap;
   readonly atMs: number;
-  /** The group is not upgraded, and has ignored the quotas or their headroom. */
-  readonly lacksQuotas: boolean;
+  /** The group is not upgraded, and has ignored the quotas, their headroom or the mark of protection. */
+  readonly isIncomplete: boolean;
 }
 
 /** With more groups than this, each learns of the moves of others only now and then. An old map costs one more hop. */
 const eagerGroups = 32;
 const lazyMsPerGroup = 30;
 /** Each copy is an entry in the log of its group, whose state version can be held for days. */
-const quotasRetryMs = 10_000;
+const incompleteRetryMs = 10_000;
 
 /** Brings the map, the users and the quotas from group 1 to the others. */
 export class MapCopies {
@@ -76,7 +76,7 @@ export class MapCopies {
   #isDue(clusterId: string, stamp: number): boolean {
     const confirmed = this.#confirmed.get(clusterId);
     if (confirmed?.stamp !== stamp) return (confirmed?.stamp ?? 0) < stamp;
-    return confirmed.lacksQuotas && this.local.clock.now() - confirmed.atMs >= quotasRetryMs;
+    return confirmed.isIncomplete && this.local.clock.now() - confirmed.atMs >= incompleteRetryMs;
   }
 
   #isBehind({ number, clusterId }: Group): boolean {
@@ -101,7 +101,8 @@ export class MapCopies {
     if (result.hasMore) result = await this.applyIn(group, { kind: { $case: 'copy', value: whole } });
     const isTaken = hasHeadroom(quotas?.entries) ? result.hasQuotaHeadroom : result.hasQuotas;
     const lacksQuotas = quotas !== undefined && isTaken !== true;
+    const isIncomplete = lacksQuotas || auth.isProtected !== result.isProtected;
     if (this.#isDue(clusterId, stamp))
-      this.#confirmed.set(clusterId, { stamp, map, atMs: clock.now(), lacksQuotas });
+      this.#confirmed.set(clusterId, { stamp, map, atMs: clock.now(), isIncomplete });
   }
 }

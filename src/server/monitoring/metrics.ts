@@ -12,7 +12,7 @@ import { etcdMetrics, type EtcdMetricSources } from './etcd-metrics.js';
 import { counter, gauge, histogram, type Family } from './families.js';
 import type { LogTimes } from './log-times.js';
 import { queueMetrics } from './queue-metrics.js';
-import { prefixQuotaMetrics } from './quota-metrics.js';
+import { hiddenLabels, prefixLabel, prefixQuotaMetrics } from './quota-metrics.js';
 import { shardMetrics } from './shard-metrics.js';
 import { trailMetrics } from './trail-metrics.js';
 import { trialMetrics } from './trial.js';
@@ -25,6 +25,8 @@ export interface MetricSources extends EtcdMetricSources {
   readonly backups: Backups | undefined;
   readonly diskHealth?: { readonly isHanging: boolean; readonly waitMs: number } | undefined;
   readonly tls: Pick<ReplicaTls, 'clients' | 'peers'>;
+  /** Whether the scraper may learn the prefixes that have quotas. */
+  readonly showsPrefixes: boolean;
 }
 
 /** The present metrics in the text format of Prometheus. */
@@ -33,15 +35,16 @@ export async function metricsPage(
 ): Promise<{ readonly type: string; readonly text: string }> {
   const status = sources.replica.status();
   const view = sources.replica.view();
+  const labelOf = sources.showsPrefixes ? prefixLabel : hiddenLabels(view.administration.quotas);
   const families = [
     ...callMetrics(sources.calls),
     ...logMetrics(status, sources.times),
-    ...queueMetrics(sources.replica.queue),
+    ...queueMetrics(sources.replica.queue, labelOf),
     ...trailMetrics(sources.replica.trail),
     ...clusterMetrics(status),
     ...stateMetrics(status, view.isAvailable ? view : undefined, sources.watches),
     ...quotaMetrics(sources.replica.space, view),
-    ...prefixQuotaMetrics(sources.replica.group?.options.state),
+    ...prefixQuotaMetrics(sources.replica.group?.options.state, labelOf),
     ...diskMetrics(status, sources),
     certificateMetric(sources),
     ...backupMetrics(sources),

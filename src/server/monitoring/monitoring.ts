@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { diskSpace } from '../../nodejs/disk-space.js';
 import type { CallObserver } from '../../grpc-server/call.js';
+import type { Page } from '../../grpc-server/plain-response.js';
 import { silentLogger, type Logger } from '../../runtime/logger.js';
 import type { Given } from '../../bootstrap/members.js';
 import { CallCounters } from './call-counters.js';
@@ -24,6 +25,11 @@ interface MonitoringOptions {
   readonly trace?: (event: string) => void;
 }
 
+type PageSources = Pick<
+  MetricSources,
+  'replica' | 'watches' | 'feed' | 'tls' | 'peers' | 'bytes' | 'showsPrefixes'
+>;
+
 /** A scrape must succeed while the disk hangs. */
 const diskTimeoutMs = 1000;
 
@@ -35,6 +41,8 @@ export class Monitoring {
   backups: MetricSources['backups'];
   diskHealth: MetricSources['diskHealth'];
   #tracing: Tracing | undefined;
+  /** The pages in progress, by `showsPrefixes`. */
+  readonly #pages = new Map<boolean, Promise<Page>>();
   /** One request at a time: each would block a thread while the disk hangs. */
   #diskSpace: Promise<MetricSources['disk']> | undefined;
 
@@ -62,9 +70,17 @@ export class Monitoring {
     return (request === 'single' ? this.#tracing?.observe(path, counters) : undefined) ?? counters;
   };
 
-  async metricsPage(
-    sources: Pick<MetricSources, 'replica' | 'watches' | 'feed' | 'tls' | 'peers' | 'bytes'>,
-  ) {
+  /** Concurrent requests share a page, because one connection can send a thousand at once, and needs no token for them. */
+  metricsPage(sources: PageSources): Promise<Page> {
+    const { showsPrefixes } = sources;
+    const page =
+      this.#pages.get(showsPrefixes) ??
+      this.#newPage(sources).finally(() => this.#pages.delete(showsPrefixes));
+    this.#pages.set(showsPrefixes, page);
+    return page;
+  }
+
+  async #newPage(sources: PageSources): Promise<Page> {
     const { metricsPage } = await import('./metrics.js');
     return metricsPage({
       ...sources,

@@ -1,6 +1,7 @@
 import { isUtf8 } from 'node:buffer';
 import { fromBinaryString } from '../../runtime/bytes.js';
 import type { KeyValueStateMachine } from '../../state/machine.js';
+import type { QuotaTable } from '../../state/quotas/table.js';
 import { counter, gauge, type Family, type Labels } from './families.js';
 
 /** A label must be UTF-8, and two prefixes must not share one. */
@@ -9,16 +10,23 @@ export function prefixLabel(prefix: string): string {
   return isUtf8(bytes) && !prefix.startsWith('0x') ? bytes.toString() : `0x${bytes.toString('hex')}`;
 }
 
+export type LabelOf = (prefix: string) => string;
+
+/** Numbers the prefixes in their order, so that alerts work without them. A hash would not do, because prefixes can be guessed. */
+export function hiddenLabels(quotas: QuotaTable | undefined): LabelOf {
+  const numbers = new Map(quotas?.entries.map(({ prefix }, index) => [prefix, index + 1]));
+  return (prefix) => `#${numbers.get(prefix) ?? 0}`;
+}
+
 type Series = readonly [Labels, number | undefined];
 
-const byResource = (prefix: string, amounts: Record<string, number | undefined>): Series[] =>
-  Object.entries(amounts).map(([resource, amount]) => [{ prefix: prefixLabel(prefix), resource }, amount]);
-
-export function prefixQuotaMetrics(state: KeyValueStateMachine | undefined): Family[] {
+export function prefixQuotaMetrics(state: KeyValueStateMachine | undefined, labelOf: LabelOf): Family[] {
+  const byResource = (prefix: string, amounts: Record<string, number | undefined>): Series[] =>
+    Object.entries(amounts).map(([resource, amount]) => [{ prefix: labelOf(prefix), resource }, amount]);
   const quotas = state?.administration.quotas?.entries ?? [];
   const uses = state?.prefixUses ?? [];
   const activity = (field: 'writtenBytes' | 'rejectedWrites'): Series[] =>
-    quotas.map(({ prefix }) => [{ prefix: prefixLabel(prefix) }, state?.meter.activityOf(prefix)[field]]);
+    quotas.map(({ prefix }) => [{ prefix: labelOf(prefix) }, state?.meter.activityOf(prefix)[field]]);
   return [
     gauge(
       'synod_prefix_quota_limit',

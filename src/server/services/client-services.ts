@@ -12,6 +12,7 @@ import { realRandom } from '../../nodejs/random.js';
 import type { ServiceBackend } from '../../replica/requests/service-backend.js';
 import type { ReplicaStatus } from '../../replica/status.js';
 import type { HandlerHooks } from '../../rpc/handlers.js';
+import { metadataOf } from '../../rpc/metadata.js';
 import type { Server } from '../../rpc/server.js';
 import type { Logger } from '../../runtime/logger.js';
 import { ampleMemory } from '../../runtime/memory-plan.js';
@@ -133,7 +134,19 @@ export async function serveClientServices(
     server,
     replica,
     page,
-    () => monitoring.metricsPage({ replica, tls, peers, bytes, watches: watches?.count, feed }),
+    ({ authorization, connection }) => {
+      const showsPrefixes =
+        access?.readsAllKeys({ metadata: metadataOf({ authorization }), connection }) ?? true;
+      return monitoring.metricsPage({
+        replica,
+        tls,
+        peers,
+        bytes,
+        watches: watches?.count,
+        feed,
+        showsPrefixes,
+      });
+    },
     isGatewayOff ? undefined : gateway,
   );
   pageSetting.metricsServer?.serveHttp((_, response) => response.writeHead(404).end(), pageAt);

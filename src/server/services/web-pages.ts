@@ -1,7 +1,7 @@
 import type { RequestListener } from 'node:http';
 import { apiVersion } from '../../api/etcd/maintenance.js';
 import type { HttpApi } from '../../grpc-server/http-exchange.js';
-import { textPage, type Page, type PageAt } from '../../grpc-server/plain-response.js';
+import { textPage, type Page, type PageAt, type PageClient } from '../../grpc-server/plain-response.js';
 import type { ServiceBackend } from '../../replica/requests/service-backend.js';
 import type { Server } from '../../rpc/server.js';
 import { isClosed } from '../../state/administration.js';
@@ -25,32 +25,32 @@ export function serveWebPages(
   server: Server,
   replica: ServiceBackend,
   livePage: RequestListener,
-  metricsPage: () => Promise<Page>,
+  metricsPage: (client: PageClient) => Promise<Page>,
   gateway?: HttpApi,
 ): PageAt {
-  // One connection can send a thousand requests at once, and needs no token for them.
-  let metrics: Promise<Page> | undefined;
-  const pages = new Map<string, (query: URLSearchParams) => Page | Promise<Page>>([
+  const pages = new Map<string, (query: URLSearchParams, client: PageClient) => Page | Promise<Page>>([
     ['/health', (query) => healthOf(replica, query)],
     // A restart repairs nothing as long as the process responds.
     ['/livez', () => textPage(200, 'ok')],
     ['/readyz', (query) => readinessOf(replica, query)],
     ['/version', () => json({ etcdserver: apiVersion, etcdcluster: apiVersion })],
-    ['/metrics', () => (metrics ??= metricsPage().finally(() => (metrics = undefined)))],
+    ['/metrics', (_, client) => metricsPage(client)],
   ]);
-  const load = async (target: string, otherPaths: readonly string[]): Promise<Page> => {
+  const load = async (target: string, client: PageClient, otherPaths: readonly string[]): Promise<Page> => {
     const [path = ''] = target.split('?');
     return (
-      (await pages.get(singleChecks.get(path) ?? path)?.(new URLSearchParams(target.slice(path.length)))) ??
-      textPage(404, `Page not found. Available pages: ${[...otherPaths, ...pages.keys()].join(', ')}.`)
+      (await pages.get(singleChecks.get(path) ?? path)?.(
+        new URLSearchParams(target.slice(path.length)),
+        client,
+      )) ?? textPage(404, `Page not found. Available pages: ${[...otherPaths, ...pages.keys()].join(', ')}.`)
     );
   };
   server.serveHttp(
     livePage,
-    (target) => (/^\/($|\?|page\/)/.test(target) ? undefined : load(target, ['/'])),
+    (target, client) => (/^\/($|\?|page\/)/.test(target) ? undefined : load(target, client, ['/'])),
     gateway,
   );
-  return (target) => load(target, []);
+  return (target, client) => load(target, client, []);
 }
 
 /** A serializable read needs no majority. */

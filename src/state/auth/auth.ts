@@ -25,6 +25,8 @@ export interface StoredUser {
 /** The users and roles of etcd's Auth API. Immutable. */
 export interface Auth {
   readonly isEnabled: boolean;
+  /** Absent unless a replica has served with an access file. The file itself is no part of the state; see api/access/protection.ts. */
+  readonly isProtected?: true;
   /** Counts the changes as etcd does. */
   readonly revision: number;
   readonly users: ReadonlyMap<string, StoredUser>;
@@ -33,6 +35,18 @@ export interface Auth {
 }
 
 export const initialAuth: Auth = { isEnabled: false, revision: 1, users: new Map(), roles: new Map() };
+
+export function withoutProtection({ isProtected: _mark, ...auth }: Auth): Auth {
+  return auth;
+}
+
+/** Returns `auth` with the mark of `source`. */
+export const withProtectionOf = (source: Auth, auth: Auth): Auth =>
+  source.isProtected === true ? { ...auth, isProtected: true } : auth;
+
+/** Whether the cluster serves only its users, whether they are stored or in an access file. */
+export const needsCredentials = ({ isEnabled, isProtected }: Auth): boolean =>
+  isEnabled || isProtected === true;
 
 /** Part of the state version. All users and roles fit into one command, and copying them takes milliseconds. */
 export const authLimitBytes = 4 * 1024 * 1024;

@@ -6,6 +6,7 @@ import {
   authLimitBytes,
   permissionTypes,
   root,
+  withoutProtection,
   type Auth,
   type Permission,
   type StoredUser,
@@ -60,6 +61,20 @@ const isSameRange = (one: Permission, other: Permission | undefined): boolean =>
 const isValid = ({ type, key, end }: Permission): boolean =>
   type <= permissionTypes.both && key !== '' && (end === undefined || end === unlimited || key < end);
 
+function disable(auth: Auth): Auth {
+  if (!auth.isEnabled) return auth;
+  const revision = auth.revision + 1;
+  return {
+    ...auth,
+    isEnabled: false,
+    revision,
+    users: mapUsers(auth, (user) => ({ ...user, tokensFrom: revision })),
+  };
+}
+
+const unprotect = (auth: Auth): Auth =>
+  auth.isProtected === true ? { ...withoutProtection(auth), revision: auth.revision + 1 } : auth;
+
 /** Each checks its conditions in the order of etcd, because clients depend on which error they get. */
 const actions = {
   enable(auth) {
@@ -68,16 +83,11 @@ const actions = {
     if (user === undefined) return 'root-missing';
     return user.roles.includes(root) ? { ...auth, isEnabled: true } : 'root-role-missing';
   },
-  disable(auth) {
-    if (!auth.isEnabled) return auth;
-    const revision = auth.revision + 1;
-    return {
-      ...auth,
-      isEnabled: false,
-      revision,
-      users: mapUsers(auth, (user) => ({ ...user, tokensFrom: revision })),
-    };
-  },
+  disable,
+  protect: (auth) =>
+    auth.isProtected === true ? auth : { ...auth, isProtected: true, revision: auth.revision + 1 },
+  unprotect,
+  open: (auth) => unprotect(disable(auth)),
   'add-user'(auth, { user, passwordHash }) {
     if (user === '') return 'user-empty';
     if (auth.users.has(user)) return 'user-exists';
@@ -140,6 +150,10 @@ export interface AuthChange extends Arguments {
 }
 
 export const isAuthAction = (text: string): text is AuthChange['action'] => Object.hasOwn(actions, text);
+
+/** These exist from state version 18 on. */
+export const changesProtection = ({ action }: AuthChange): boolean =>
+  action === 'protect' || action === 'unprotect' || action === 'open';
 
 /** Returns the same object if the change has no effect. */
 export function changeAuth(auth: Auth, change: AuthChange): Auth | StoreRefusal {

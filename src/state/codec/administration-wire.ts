@@ -67,8 +67,9 @@ export const loginFromWire = ({ user, tokenHash, revision }: wire.Login): Login 
   revision,
 });
 
-const authToWire = ({ isEnabled, revision, users, roles }: Auth): wire.Auth => ({
+const authToWire = ({ isEnabled, isProtected, revision, users, roles }: Auth): wire.Auth => ({
   isEnabled,
+  isProtected,
   revision,
   users: byName(users).map(([name, user]) => ({
     name: bytesOf(name),
@@ -82,8 +83,9 @@ const authToWire = ({ isEnabled, revision, users, roles }: Auth): wire.Auth => (
   })),
 });
 
-const authFromWire = ({ isEnabled, revision, users, roles }: wire.Auth): Auth => ({
+const authFromWire = ({ isEnabled, isProtected, revision, users, roles }: wire.Auth): Auth => ({
   isEnabled,
+  ...(isProtected === true && { isProtected }),
   revision,
   users: new Map(
     users.map(({ name, passwordHash, roles: held, tokensFrom }) => [

@@ -1,7 +1,7 @@
 // The steps that decide whether an import opens the store; see changeover.ts.
 
 import type { Membership } from '../../replicated-log/membership.js';
-import type { Auth } from '../auth/auth.js';
+import { withProtectionOf, type Auth } from '../auth/auth.js';
 import {
   ChangeoverPhase,
   hasChangedOver,
@@ -38,7 +38,7 @@ export function fence(
 
 export function finish(
   { administration, store }: ImportTarget,
-  auth: Auth,
+  imported: Auth,
   membership: Membership,
 ): ImportTarget | string {
   if (administration.pending.length > 0 || store.revision < store.compactRevision)
@@ -48,6 +48,8 @@ export function finish(
   // Clients could not renew their leases during the import.
   renewAll(store);
   const { changeover, source: _source, relays: _relays, ...rest } = administration;
+  // The clients of a source without authentication have no credentials, so a protected store would lock them out.
+  const auth = imported.isEnabled ? withProtectionOf(administration.auth, imported) : imported;
   const opened = { ...rest, fence: administration.fence + 1, isImporting: false, auth };
   // The record of an aborted attempt ends here, so that its alarm is not cleared while this store is open.
   if (changeover?.phase !== ChangeoverPhase.FENCING) return { store, administration: opened };

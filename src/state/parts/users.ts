@@ -1,9 +1,10 @@
 import { withAuthChange, type Issuer } from '../administration.js';
-import type { AuthChange } from '../auth/changes.js';
+import { changesProtection, type AuthChange } from '../auth/changes.js';
 import { loginToWire, loginFromWire } from '../codec/administration-wire.js';
 import { unchanged } from '../mvcc/operation.js';
 import type { VersionedStore } from '../mvcc/store.js';
 import { notAvailable, type Result, type WriteResult } from '../operation.js';
+import { withOwnAuthChange } from '../shards/origin.js';
 import type { State } from '../state.js';
 import type { Part } from './part.js';
 
@@ -19,9 +20,10 @@ export const isFenced = (state: State, { fence }: Issuer): boolean => fence < st
 /** Changes users or roles. That must happen once, so it is an operation of a write and no command of its own. */
 export function applyAuthChange(state: State, change: AuthChange, store: VersionedStore): WriteResult {
   if (!state.version.hasAdministration) return notAvailable;
+  if (changesProtection(change) && !state.version.recordsProtection) return notAvailable;
   const next = withAuthChange(state.administration, change);
   if (typeof next === 'string') return { kind: 'stored', outcome: next };
-  state.administration = next;
+  state.administration = change.action === 'protect' ? withOwnAuthChange(state.administration, next) : next;
   return { kind: 'stored', outcome: unchanged(store) };
 }
 

@@ -76,6 +76,7 @@ export interface ViewSource {
     | 'defersDeletions'
     | 'erasesMovedKeys'
     | 'hasChangeovers'
+    | 'recordsProtection'
     | 'rewritesClaims'
     | 'watchesFences'
   >;
@@ -131,6 +132,11 @@ export class ReadView {
   /** See `StateVersion`. */
   get watchesFences(): boolean {
     return this.source.version?.watchesFences === true;
+  }
+
+  /** See `StateVersion`. */
+  get recordsProtection(): boolean {
+    return this.source.version?.recordsProtection === true;
   }
 
   get hasChangeovers(): boolean {

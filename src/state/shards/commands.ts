@@ -11,6 +11,7 @@ import {
 } from '../../../gen/synod/shard/v1/state.js';
 import type { Sliced } from '../../runtime/time-slices.js';
 import { isClosed, type Administration } from '../administration.js';
+import { withoutProtection, withProtectionOf } from '../auth/auth.js';
 import { holdsLeases } from '../import/changeover.js';
 import { decodeAdministration } from '../codec/administration-wire.js';
 import { untilCompacted } from '../mvcc/history.js';
@@ -73,13 +74,25 @@ function wholeMap(present: ShardMap, { map, basis }: Copy): ShardMap | undefined
   return present.version === basis ? withDifference(present, map) : undefined;
 }
 
-function withCopy(before: Administration, store: VersionedStore, copy: Copy): Administration | string {
+function withCopy(
+  before: Administration,
+  { store, version }: MoveContext,
+  copy: Copy,
+  result: ShardResult,
+): Administration | string {
   const { sharding } = before;
   const { group, map } = copy;
   if (sharding === undefined || ![0, group].includes(sharding.group)) return `this is not group ${group}`;
-  const { auth, fence } = decodeAdministration(copy.administration);
+  const { auth: copied, fence } = decodeAdministration(copy.administration);
+  const auth = version.recordsProtection ? copied : withoutProtection(copied);
+  if (auth.isProtected === true) result.isProtected = true;
   const next = { ...before, auth, fence, sharding: { ...sharding, group, map } };
-  if (sharding.group !== 0) return copyStamp(next) > copyStamp(before) ? next : before;
+  if (sharding.group !== 0) {
+    if (copyStamp(next) > copyStamp(before)) return next;
+    // The group can have taken these users before its state version had the mark.
+    const addsMark = auth.revision === before.auth.revision && auth.isProtected !== before.auth.isProtected;
+    return addsMark ? { ...before, auth: withProtectionOf(auth, before.auth) } : before;
+  }
   store.advance(copy.revision);
   const holdings = sharding.holdings.map((holding) =>
     holding.phase === Phase.COMPLETE ? { ...holding, phase: Phase.SERVING } : holding,
@@ -165,7 +178,7 @@ function* applied(
       if (map === undefined) result.hasMore = true;
       const { hasQuotas, hasQuotaHeadroom } = context.version;
       const next = hasQuotas ? withCopiedQuotas(before, kind.value, result, hasQuotaHeadroom) : before;
-      return map ? withCopy(next, store, { ...kind.value, map }) : before;
+      return map ? withCopy(next, context, { ...kind.value, map }, result) : before;
     }
     case 'step': {
       const { move } = kind.value;

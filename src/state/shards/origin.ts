@@ -52,3 +52,11 @@ export function withExpiry(before: Administration, fromRevision: number, toRevis
     ? { ...before, origin: { ...origin, revision: toRevision } }
     : before;
 }
+
+/** Excuses a change of the users that a replica has made by itself. */
+export function withOwnAuthChange(before: Administration, after: Administration): Administration {
+  const { origin } = before;
+  return after !== before && origin?.authChanges === authChangesOf(before)
+    ? { ...after, origin: { ...origin, authChanges: authChangesOf(after) } }
+    : after;
+}

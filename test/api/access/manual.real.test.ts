@@ -17,7 +17,7 @@ describe('docs/operate/security.md', () => {
   it('has a valid access file', async () => {
     const policy = parsePolicy(await codeBlock('json'));
     expect(policy.userNamed('operator')?.isAdmin).to.equal(true);
-    expect(policy.userNamed('shop')?.needsAdminToCompact).to.equal(true);
+    expect(policy.userNamed('shop')?.mayCompact).to.equal(false);
   });
 
   it('has commands that create a token and print its hash', async () => {

@@ -57,7 +57,7 @@ describe('an access file', () => {
     expect(names).to.deep.equal(['shop', 'shop', undefined, undefined, undefined]);
   });
 
-  it('lets every writer compact, unless it reserves that for root', () => {
+  it('lets only root compact, unless it allows that to every writer', () => {
     const compacting = (setting: object): readonly string[] => {
       const policy = parsePolicy(JSON.stringify({ ...valid, ...setting }));
       return Object.keys(valid.users).filter((name) => {
@@ -71,7 +71,7 @@ describe('an access file', () => {
         }
       });
     };
-    expect(compacting({})).to.deep.equal(['shop', 'operator']);
+    expect(compacting({})).to.deep.equal(['operator']);
     expect(compacting({ compact: 'writers' })).to.deep.equal(['shop', 'operator']);
     expect(compacting({ compact: 'root' })).to.deep.equal(['operator']);
   });

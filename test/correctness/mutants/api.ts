@@ -180,6 +180,19 @@ export const apiMutants: readonly Mutant[] = [
     edits: [{ file: 'api/shards/links.js', find: 'this.hasAuth ? call :', replace: 'true ? call :' }],
   },
   {
+    name: 'mark-without-fence',
+    rule: 'R23: a call that was admitted before the mark of an access file is checked again',
+    engine,
+    detectedBy: 'sim/stranger',
+    edits: [
+      {
+        file: 'state/auth/changes.js',
+        find: "'grant-role'].includes",
+        replace: "'grant-role', 'protect'].includes",
+      },
+    ],
+  },
+  {
     name: 'admitted-without-a-state',
     rule: 'R23: a new member admits no client before it has applied its registration',
     engine,

@@ -37,6 +37,12 @@ export enum ChangeoverPhase {
   UNRECOGNIZED = -1,
 }
 
+export interface UnprotectRequest {
+}
+
+export interface UnprotectResponse {
+}
+
 export interface ApplyRequest {
   /** If absent, the call changes nothing. */
   step: ImportStep | undefined;
@@ -425,6 +431,8 @@ export interface Auth {
   revision: number;
   users: User[];
   roles: Role[];
+  /** From state version 18 on, and absent unless a replica has served with an access file. */
+  isProtected?: boolean | undefined;
 }
 
 export interface User {
@@ -480,6 +488,76 @@ export interface Issuer {
    */
   owner?: number | undefined;
 }
+
+function createBaseUnprotectRequest(): UnprotectRequest {
+  return {};
+}
+
+export const UnprotectRequest: MessageFns<UnprotectRequest> = {
+  encode(_: UnprotectRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): UnprotectRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseUnprotectRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseUnprotectResponse(): UnprotectResponse {
+  return {};
+}
+
+export const UnprotectResponse: MessageFns<UnprotectResponse> = {
+  encode(_: UnprotectResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): UnprotectResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseUnprotectResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
 
 function createBaseApplyRequest(): ApplyRequest {
   return { step: undefined };
@@ -3165,7 +3243,7 @@ export const ImportedPart: MessageFns<ImportedPart> = {
 };
 
 function createBaseAuth(): Auth {
-  return { isEnabled: false, revision: 0, users: [], roles: [] };
+  return { isEnabled: false, revision: 0, users: [], roles: [], isProtected: undefined };
 }
 
 export const Auth: MessageFns<Auth> = {
@@ -3181,6 +3259,9 @@ export const Auth: MessageFns<Auth> = {
     }
     for (const v of message.roles) {
       Role.encode(v!, writer.uint32(34).fork()).join();
+    }
+    if (message.isProtected !== undefined) {
+      writer.uint32(40).bool(message.isProtected);
     }
     return writer;
   },
@@ -3228,6 +3309,14 @@ export const Auth: MessageFns<Auth> = {
             }
 
             message.roles.push(Role.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.isProtected = reader.bool();
             continue;
           }
         }
@@ -3721,6 +3810,63 @@ export const ImportServiceClient = makeGenericClientConstructor(
 ) as unknown as {
   new (address: string, credentials: ChannelCredentials, options?: Partial<ClientOptions>): ImportServiceClient;
   service: typeof ImportServiceService;
+  serviceName: string;
+};
+
+/** AccessService changes whether a cluster requires an access file. */
+export type AccessServiceService = typeof AccessServiceService;
+export const AccessServiceService = {
+  /**
+   * Unprotect lets replicas without an access file serve clients again, until a replica
+   * starts with one. It needs the role root, and is safe to retry.
+   */
+  unprotect: {
+    path: "/synod.admin.v1.AccessService/Unprotect" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: UnprotectRequest): Buffer => Buffer.from(UnprotectRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): UnprotectRequest => UnprotectRequest.decode(value),
+    responseSerialize: (value: UnprotectResponse): Buffer => Buffer.from(UnprotectResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): UnprotectResponse => UnprotectResponse.decode(value),
+  },
+} as const;
+
+export interface AccessServiceServer extends UntypedServiceImplementation {
+  /**
+   * Unprotect lets replicas without an access file serve clients again, until a replica
+   * starts with one. It needs the role root, and is safe to retry.
+   */
+  unprotect: handleUnaryCall<UnprotectRequest, UnprotectResponse>;
+}
+
+export interface AccessServiceClient extends Client {
+  /**
+   * Unprotect lets replicas without an access file serve clients again, until a replica
+   * starts with one. It needs the role root, and is safe to retry.
+   */
+  unprotect(
+    request: UnprotectRequest,
+    callback: (error: ServiceError | null, response: UnprotectResponse) => void,
+  ): ClientUnaryCall;
+  unprotect(
+    request: UnprotectRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: UnprotectResponse) => void,
+  ): ClientUnaryCall;
+  unprotect(
+    request: UnprotectRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: UnprotectResponse) => void,
+  ): ClientUnaryCall;
+}
+
+export const AccessServiceClient = makeGenericClientConstructor(
+  AccessServiceService,
+  "synod.admin.v1.AccessService",
+) as unknown as {
+  new (address: string, credentials: ChannelCredentials, options?: Partial<ClientOptions>): AccessServiceClient;
+  service: typeof AccessServiceService;
   serviceName: string;
 };
 

@@ -424,7 +424,11 @@ export interface ShardResult {
     | boolean
     | undefined;
   /** Likewise for the headroom of quotas. */
-  hasQuotaHeadroom?: boolean | undefined;
+  hasQuotaHeadroom?:
+    | boolean
+    | undefined;
+  /** Likewise for the mark that an access file protects the cluster. */
+  isProtected?: boolean | undefined;
 }
 
 function createBaseSharding(): Sharding {
@@ -3205,6 +3209,7 @@ function createBaseShardResult(): ShardResult {
     vacancy: undefined,
     hasQuotas: undefined,
     hasQuotaHeadroom: undefined,
+    isProtected: undefined,
   };
 }
 
@@ -3245,6 +3250,9 @@ export const ShardResult: MessageFns<ShardResult> = {
     }
     if (message.hasQuotaHeadroom !== undefined) {
       writer.uint32(96).bool(message.hasQuotaHeadroom);
+    }
+    if (message.isProtected !== undefined) {
+      writer.uint32(104).bool(message.isProtected);
     }
     return writer;
   },
@@ -3356,6 +3364,14 @@ export const ShardResult: MessageFns<ShardResult> = {
             }
 
             message.hasQuotaHeadroom = reader.bool();
+            continue;
+          }
+          case 13: {
+            if (tag !== 104) {
+              break;
+            }
+
+            message.isProtected = reader.bool();
             continue;
           }
         }

@@ -1,0 +1,217 @@
+import { expect } from 'chai';
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { AuthService, KVService, type WatchResponse } from '../../../gen/etcdserverpb/rpc.js';
+import { hashToken } from '../../../src/api/access/policy.js';
+import { peerAddressOf } from '../../../src/server/addresses.js';
+import { EtcdClient, failure, put, range } from '../../api/etcd/etcd-client.js';
+import { freePorts } from '../../support/free-ports.js';
+import { runClient } from '../../support/run-client.js';
+import { hangLimitMs } from '../../support/run-settings.js';
+import { until } from '../../support/until.js';
+import { callAt, enableAuth, loggedIn, shopRange, tokenOf } from '../../support/users.js';
+import { killCommands, runCommand, RunningCommand } from './command.js';
+import { temporaryDirectory, type TemporaryDirectory } from './temporary-directory.js';
+
+const remedy = 'restart it with --access FILE';
+
+describe('a protected cluster', () => {
+  let directory: TemporaryDirectory;
+  let addresses: string[];
+  let access: string[];
+  const running = new Map<number, RunningCommand>();
+  const pathOf = (name: string) => join(directory.path, name);
+  const at = (id: number) => addresses[id - 1]!;
+  const peersOf = (...ids: number[]) => ids.map((id) => `${id}=${peerAddressOf(at(id))}`).join(',');
+  const asOperator = (id: number, ...words: string[]) =>
+    runClient([...words, '--endpoints', at(id), '--token-file', pathOf('operator.token')]);
+  const page = async (id: number, path: string, headers = {}) =>
+    (await fetch(`http://${at(id)}${path}`, { headers })).text();
+
+  async function writeAccessFile(name: string, operatorToken: string) {
+    const hashOf = (token: string) => [Buffer.from(hashToken(token)).toString('hex')];
+    const users = {
+      operator: { roles: ['root'], tokenHashes: hashOf(operatorToken) },
+      tenant: { roles: ['tenant'], tokenHashes: hashOf('tenant-token') },
+    };
+    const roles = { tenant: { read: ['tenant/'], write: ['tenant/'] } };
+    await writeFile(pathOf(name), JSON.stringify({ users, roles }));
+    await writeFile(pathOf('operator.token'), operatorToken);
+    return ['--access', pathOf(name)];
+  }
+
+  /** Starts or restarts a replica. */
+  async function launch(id: number, peers: string, flags: string[], name = `data-${id}`) {
+    await running.get(id)?.stop();
+    const place = ['--id', String(id), '--peers', peers, '--data-dir', pathOf(name)];
+    const replica = new RunningCommand(['serve', ...place, ...flags]);
+    running.set(id, replica);
+    await replica.printed('stdout', /\n/);
+  }
+
+  const untilHealth = (id: number, text: string) =>
+    until(`the health of replica ${id} has ${text}`, hangLimitMs, async () => {
+      return (await page(id, '/health')).includes(text) || undefined;
+    });
+
+  async function startAlone(flags: string[], name?: string) {
+    await launch(1, peersOf(1), flags, name);
+    await untilHealth(1, '"true"');
+  }
+
+  /** The outcome of an anonymous read, once the replica can give one. */
+  const anonymousRead = (id: number) =>
+    until(`replica ${id} decides a read`, hangLimitMs, async () => {
+      const outcome = await failure(callAt(at(id))(KVService.range, range('secret')));
+      return /no connection available|no leader/.test(outcome) ? undefined : outcome;
+    });
+
+  /** The mark follows the start by a moment, and raises the revision of the users. */
+  const untilMarked = (id: number) =>
+    until('the cluster has the mark', hangLimitMs, async () => {
+      const { authRevision } = await callAt(at(id))(AuthService.authStatus, {});
+      return authRevision % 2n === 0n || undefined;
+    });
+
+  beforeEach(async () => {
+    directory = await temporaryDirectory();
+    addresses = (await freePorts(3)).map((port) => `127.0.0.1:${port}`);
+    access = await writeAccessFile('access.json', 'operator-token');
+  });
+  afterEach(async () => {
+    running.clear();
+    await killCommands();
+    await directory.remove();
+  });
+
+  it('serves no client at a replica that lacks the access file, until root opens it', async () => {
+    const peers = peersOf(1, 2, 3);
+    await Promise.all([1, 2, 3].map((id) => launch(id, peers, access)));
+    await untilHealth(1, '"true"');
+    expect((await asOperator(1, 'put', 'secret', 'value')).exitCode).to.equal(0);
+
+    await launch(3, peers, []);
+    expect(await anonymousRead(3)).to.include(remedy);
+    expect(await failure(callAt(at(3))(KVService.put, put('secret', 'changed')))).to.include(remedy);
+    const stale = range('secret', '', { serializable: true });
+    expect(await failure(callAt(at(3))(KVService.range, stale))).to.include(remedy);
+    const body = JSON.stringify({ key: Buffer.from('secret').toString('base64') });
+    const gateway = await fetch(`http://${at(3)}/v3/kv/range`, { method: 'POST', body });
+    expect(await gateway.text()).to.include(remedy);
+    await untilHealth(3, remedy);
+    await running.get(3)!.printed('stderr', /access-file-missing/);
+    const status = JSON.parse((await asOperator(1, 'status', '--json')).stdout) as {
+      summary: { severity: string; detail: string };
+    };
+    expect(status.summary.severity).to.equal('warning');
+
+    // The replica still votes, and clients fail over from it.
+    await running.get(2)!.stop();
+    const both = ['--endpoints', `${at(3)},${at(1)}`, '--token-file', pathOf('operator.token')];
+    expect((await runClient(['put', 'secret', 'later', ...both])).exitCode).to.equal(0);
+
+    await writeFile(pathOf('tenant.token'), 'tenant-token');
+    const asTenant = ['--endpoints', at(1), '--token-file', pathOf('tenant.token')];
+    expect((await runClient(['unprotect', ...asTenant])).exitCode).to.equal(3);
+    expect((await asOperator(1, 'unprotect')).exitCode).to.equal(0);
+    await untilHealth(3, '"true"');
+    expect(await anonymousRead(3)).to.equal('no error');
+
+    await launch(2, peers, access);
+    await untilHealth(3, remedy);
+  });
+
+  for (const format of ['synod', 'etcd'])
+    it(`is restored from a backup in the format of ${format} only for the users of a file, which can be new`, async () => {
+      await startAlone(access);
+      await asOperator(1, 'put', 'secret', 'value');
+      await untilMarked(1);
+      expect(
+        (await asOperator(1, 'snapshot', 'save', pathOf('backup'), '--format', format)).exitCode,
+      ).to.equal(0);
+      const place = ['--id', '1', '--peers', peersOf(1), '--data-dir', pathOf('restored')];
+      const { stderr } = await runCommand(['snapshot', 'restore', pathOf('backup'), ...place]);
+      const cluster = ['--cluster-id', /--cluster-id (\S+)/.exec(stderr)![1]!];
+
+      await launch(1, peersOf(1), cluster, 'restored');
+      expect(await anonymousRead(1)).to.include(remedy);
+      expect(stderr).to.include('--access FILE');
+      await startAlone([...cluster, ...(await writeAccessFile('new.json', 'new-token'))], 'restored');
+      expect((await asOperator(1, 'get', 'secret')).stdout).to.equal('value\n');
+    });
+
+  it('needs no file once it has stored users, and opens when root disables them', async () => {
+    await startAlone(access);
+    await untilMarked(1);
+    await enableAuth(callAt(at(1), 'operator-token'));
+    await startAlone([]);
+    expect(await anonymousRead(1)).to.include('user name is empty');
+    const root = await loggedIn(at(1), 'root');
+    await root(AuthService.authDisable, {});
+    expect(await anonymousRead(1)).to.equal('no error');
+  });
+
+  it('stays protected if root disables stored users beside the file', async () => {
+    await startAlone(access);
+    await enableAuth(callAt(at(1), 'operator-token'));
+    await callAt(at(1), 'operator-token')(AuthService.authDisable, {});
+    await launch(1, peersOf(1), []);
+    expect(await anonymousRead(1)).to.include(remedy);
+  });
+
+  it('lets only root compact the history', async () => {
+    await startAlone(access);
+    const tenant = callAt(at(1), 'tenant-token');
+    const { header } = await tenant(KVService.put, put('tenant/key', 'value'));
+    const request = { revision: header!.revision, physical: false };
+    expect(await failure(tenant(KVService.compact, request))).to.include('permission denied');
+    await callAt(at(1), 'operator-token')(KVService.compact, request);
+  });
+
+  it('names the prefixes in its metrics only to a user who may read all keys', async () => {
+    await startAlone(access);
+    await asOperator(1, 'quota', 'set', 'acme/', '--keys', '10', '--write-rate', '1MiB');
+    await asOperator(1, 'put', 'acme/key', 'value');
+    for (const headers of [{}, { authorization: 'Bearer tenant-token' }, { authorization: 'Bearer wrong' }]) {
+      const metrics = await page(1, '/metrics', headers);
+      expect(metrics).to.not.include('acme');
+      expect(metrics).to.include('synod_prefix_quota_limit{prefix="#1",resource="keys"} 10');
+    }
+    expect(await page(1, '/metrics', { authorization: 'Bearer operator-token' })).to.include(
+      'synod_prefix_quota_limit{prefix="acme/",resource="keys"} 10',
+    );
+  });
+
+  const withdrawals = {
+    'is deleted': (root) => root(AuthService.userDelete, { name: 'shop' }),
+    'loses its role': (root) => root(AuthService.userRevokeRole, { name: 'shop', role: 'shop' }),
+    'gets another password': (root) =>
+      root(AuthService.userChangePassword, { name: 'shop', password: 'other', hashedPassword: '' }),
+  } satisfies Record<string, (root: ReturnType<typeof callAt>) => Promise<unknown>>;
+
+  for (const [change, withdraw] of Object.entries(withdrawals))
+    it(`ends the watch of a stored user who ${change}`, async () => {
+      await startAlone([]);
+      await enableAuth(callAt(at(1)));
+      const root = await loggedIn(at(1), 'root');
+      const client = new EtcdClient(at(1), { token: await tokenOf(callAt(at(1)), 'shop') });
+      const stream = client.watch();
+      const responses = stream.iterator({ destroyOnReturn: false }) as AsyncIterator<WatchResponse>;
+      const next = async () => (await responses.next()).value as WatchResponse;
+      const settings = { startRevision: 0n, progressNotify: false, filters: [], prevKv: false };
+      const value = { ...shopRange, ...settings, watchId: 0n, fragment: false };
+      stream.write({ requestUnion: { $case: 'createRequest', value } });
+      expect((await next()).created).to.equal(true);
+      // Other changes of users leave the watch open.
+      await root(AuthService.roleAdd, { name: 'other' });
+      await root(KVService.put, put('shop/key', 'shared'));
+      expect((await next()).events).to.have.length(1);
+
+      await withdraw(root);
+      await root(KVService.put, put('shop/key', 'secret'));
+      const { canceled, events } = await next();
+      stream.on('error', () => undefined).cancel();
+      client.close();
+      expect({ canceled, events }).to.deep.equal({ canceled: true, events: [] });
+    });
+});
