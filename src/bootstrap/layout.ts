@@ -63,6 +63,10 @@ async function namesIn(directory: string): Promise<string[]> {
   }
 }
 
+/** @throws UnusableDirectory */
+export const hasEtcdMember = async (dataDirectory: string): Promise<boolean> =>
+  (await namesIn(join(dataDirectory, memberFolder))).some(isEtcdFolder);
+
 /** With the identity first: files without one are never taken for a state. */
 const replicaFilesIn = async (directory: string): Promise<string[]> =>
   (await namesIn(directory))
@@ -208,9 +212,9 @@ export class ReplicaFiles {
     return this.#movable !== undefined;
   }
 
-  /** Whether the data directory has files of etcd too, which only the layout `plain` tolerates. */
-  async hasEtcdData(): Promise<boolean> {
-    return (await namesIn(join(this.dataDirectory, memberFolder))).some(isEtcdFolder);
+  /** Whether the data directory has files of etcd too, which only the layout `plain` tolerates, and not at a first start. */
+  hasEtcdData(): Promise<boolean> {
+    return hasEtcdMember(this.dataDirectory);
   }
 
   async release(): Promise<void> {

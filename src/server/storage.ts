@@ -14,6 +14,7 @@ import type { StorageFailure } from '../storage/errors.js';
 import { derivedClusterId } from '../bootstrap/cluster-id.js';
 import { defaultEngine } from '../bootstrap/defaults.js';
 import { ReplicaFiles, type Layout } from '../bootstrap/layout.js';
+import { checkFirstStart } from './first-start.js';
 
 export interface DirectoryOptions {
   /** Default: in memory. */
@@ -22,6 +23,7 @@ export interface DirectoryOptions {
   readonly layout?: Layout | undefined;
   /** Whether this start has the flag --force-new-cluster, which the directory remembers until a start without it. */
   readonly isForced?: boolean | undefined;
+  readonly keepCluster?: boolean | undefined;
   readonly segmentBytes?: number | undefined;
   readonly wrapDisk?: ((disk: Disk) => Disk) | undefined;
 }
@@ -82,7 +84,7 @@ export async function openStorage(options: ClusterOptions & DirectoryAccess): Pr
       clusterId: clusterId ?? derivedClusterId(engine, members, sessionParameters),
     };
   }
-  return await openLocked(options.dataDirectory, options, async (files) => {
+  return await openLocked(options.dataDirectory, 'founder', options, async (files) => {
     const { disk } = files;
     const engine = options.engine ?? (await storedIdentity(disk))?.engine ?? defaultEngine;
     await placeIfNew(files, latestVersion);
@@ -113,7 +115,7 @@ export async function openJoinedStorage(options: JoinedStorageOptions): Promise<
     const { initialStateVersion } = cluster;
     return { ...joinedIdentity(cluster), ...inMemory(newDirectoryId), initialStateVersion };
   }
-  return await openLocked(options.dataDirectory, options, async (files) => {
+  return await openLocked(options.dataDirectory, 'joiner', options, async (files) => {
     const { disk } = files;
     const found = await storedIdentity(disk);
     const directoryId = found?.directoryId ?? newDirectoryId;
@@ -165,9 +167,12 @@ async function placeIfNew(files: ReplicaFiles, initial: StateVersion): Promise<v
 /** Opens a directory while it is locked, which it stays until `release`. */
 async function openLocked<Opened extends { readonly directory: DataDirectory }>(
   path: string,
-  { layout = 'plain', isForced = false }: DirectoryOptions,
+  role: 'founder' | 'joiner',
+  { layout = 'plain', isForced = false, keepCluster = false }: DirectoryOptions,
   open: (files: ReplicaFiles) => Promise<Opened>,
 ) {
+  // --force-new-cluster implies `keepCluster`, and is allowed with an empty directory, as in etcd.
+  await checkFirstStart(path, { layout, role, keepsCluster: keepCluster && !isForced });
   const files = await ReplicaFiles.open(path, layout);
   try {
     const { sizeBytes } = await diskSpace(files.path);

@@ -115,9 +115,12 @@ describe('the place of the files in a data directory', () => {
     expect(await read(await start(), 'key')).to.equal('value');
   });
 
-  it('is the top for `serve`, which warns that it ignores the data of etcd', async () => {
+  it('is the top for `serve`, which still opens them beside the data of etcd, and warns', async () => {
+    const first = await start({}, { layout: 'plain' });
+    await write(first, 'key');
+    await stop(first);
     await mkdir(join(data, 'member', 'wal'), { recursive: true });
-    await start({}, { layout: 'plain' });
+    expect(await read(await start({}, { layout: 'plain' }), 'key')).to.equal('value');
     expect(events).to.include('etcd-data-ignored');
   });
 

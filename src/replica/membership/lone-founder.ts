@@ -23,7 +23,7 @@ export async function checkFounding({ directory, keepCluster, logger }: ReplicaS
     await recordFounding(directory.disk, 'kept');
     logger.warn(
       'cluster-kept',
-      'former peers can no longer stop this member; remove the flag, which would hide a later loss of the data directory',
+      'former peers can no longer stop this member; later starts do not need the flag',
     );
   } else if (directory.founding === 'disputed') throw disputed('a peer');
 }

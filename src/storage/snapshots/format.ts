@@ -50,9 +50,12 @@ export function encodeHeader(number: number): Uint8Array {
   return writeChecksum(bytes);
 }
 
+/** Whether a file that begins with these bytes is meant to be a snapshot. */
+export const hasSnapshotMagic = (bytes: Uint8Array): boolean => magic.equals(bytes.subarray(0, magic.length));
+
 /** Returns the snapshot's number. @throws StorageDamage */
 export function decodeHeader(bytes: Uint8Array, file: string): number {
-  if (Buffer.compare(bytes.subarray(0, magic.length), magic) !== 0) {
+  if (!hasSnapshotMagic(bytes)) {
     throw snapshotDamage(
       file,
       0,
