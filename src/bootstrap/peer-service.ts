@@ -13,6 +13,7 @@ import { pullRequestCodec, transferChunkCodec } from '../replica/snapshots/trans
 import type { ReplicaId } from '../replicated-log/ids.js';
 import type { PeerRegistry } from '../replicated-log/peer-registry.js';
 import { invalidArgument } from '../replica/requests/call-errors.js';
+import { hasPeerRole } from '../rpc/certificate-name.js';
 import { serveUnary, type CallContext } from '../rpc/handlers.js';
 import {
   countMalformed,
@@ -38,12 +39,16 @@ export function servePeer(
   servePeerMethod(server, registry, findRenewals, renewalQueryCodec, foundRenewalsCodec, (request) =>
     pendingRenewals.handleQuery(request),
   );
-  const handleJoin = async (message: JoinRequest, { signal }: CallContext): Promise<JoinResponse> => {
+  const handleJoin = async (message: JoinRequest, { signal, call }: CallContext): Promise<JoinResponse> => {
     const { directory, address, joined, ...terms } = checkedJoin(registry, message);
     // A removed replica must learn of its removal, also if its successor has its address.
     const known = joined && memberOperations.rejoin(joined);
     memberOperations.requireFreeAddress(directory, address);
-    return joinedClusterToWire(known ?? (await memberOperations.join(directory, address, signal, terms)));
+    if (known !== undefined) return joinedClusterToWire(known);
+    const isProtected = !hasPeerRole(call.socket) && (await memberOperations.isProtected(signal));
+    return joinedClusterToWire(
+      await memberOperations.join(directory, address, signal, { ...terms, isProtected }),
+    );
   };
   serveUnary(server, join, handleJoin, countMalformed(registry));
 }

@@ -106,6 +106,8 @@ export type MemberCommand =
       /** All URLs, one of which has `address`. */
       readonly urls?: readonly string[];
       readonly becomesVoter: boolean;
+      /** Set if the address may be that of a member which the new replica is to replace, though not that of another reservation. */
+      readonly mayShareAddress?: true;
     }
   /** 0 turns automatic replacement off. */
   | { readonly kind: 'set-member-policy'; readonly replaceAfterMs: number }
@@ -210,6 +212,13 @@ export function withoutListing(command: MemberCommand): MemberCommand {
   return rest;
 }
 
+/** The command as a release without reservations at the address of a member decodes it. */
+export function withoutSharedAddress(command: MemberCommand): MemberCommand {
+  if (command.kind !== 'announce') return command;
+  const { mayShareAddress: _mayShareAddress, ...rest } = command;
+  return rest;
+}
+
 interface Applied {
   readonly membership: Membership;
   readonly result: MemberResult;
@@ -299,10 +308,11 @@ export const announcedAt = (membership: Membership, at: string): RegisteredRepli
 
 function announce(
   membership: Membership,
-  { id, address, urls, becomesVoter }: Extract<MemberCommand, { readonly kind: 'announce' }>,
+  { id, address, urls, becomesVoter, mayShareAddress }: Extract<MemberCommand, { readonly kind: 'announce' }>,
 ): Applied {
   const { replicas } = membership;
-  const taken = replicas.filter((replica) => replica.id !== id).flatMap(addressesOfReplica);
+  const rivals = mayShareAddress ? replicas.filter(({ directory }) => directory === undefined) : replicas;
+  const taken = rivals.filter((replica) => replica.id !== id).flatMap(addressesOfReplica);
   if (addressesIn(urls ?? [address]).some((each) => taken.includes(each)))
     return refused(membership, 'address-in-use');
   const announced = { address, ...(urls && { announcedUrls: urls }) };

@@ -1,4 +1,6 @@
-import type { PeerCertificate, TLSSocket } from 'node:tls';
+import { TLSSocket, type PeerCertificate } from 'node:tls';
+import { peerRoleOf } from '../tls/peer-role.js';
+import { certificateOf } from '../tls/verification.js';
 
 const names = new WeakMap<object, string>();
 
@@ -13,4 +15,10 @@ export function recordCertificateName(socket: TLSSocket): void {
   const name = certificate.subject?.CN;
   // A certificate with several names has an array.
   if (typeof name === 'string') names.set(socket, name);
+}
+
+/** Whether the client of a connection has shown Synod's own kind of peer certificate. The listener must require certificates. */
+export function hasPeerRole(socket: object): boolean {
+  const certificate = socket instanceof TLSSocket ? certificateOf(socket) : undefined;
+  return certificate !== undefined && peerRoleOf(certificate) !== undefined;
 }

@@ -269,6 +269,11 @@ export function primaryBackupConfig({
     throw new OptionsError('primary-backup has no trail');
   const address = serverAddress(formatAddress(parseAddress(options.address)));
   const listeners = planPrimaryBackupListeners(options, options);
+  if (options.access !== undefined && options.peerTls === undefined)
+    throw new OptionsError(
+      'with an access file, primary-backup needs --peer-tls-cert, --peer-tls-key and --peer-tls-ca (synod certs issues them), ' +
+        'because otherwise any server that calls the view service gets all data as the backup',
+    );
   return {
     ...options,
     ...nodeDefaults(options),

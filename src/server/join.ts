@@ -208,8 +208,8 @@ async function ask(
   const channel = openSingleUseChannel(parseAddress(address), [], tls);
   try {
     const call = unaryCall(channel, definition.join);
-    // The check of a reservation adds a read to the write.
-    const timeoutMs = request.needsReservation && request.joined === undefined ? 2 * attemptMs : attemptMs;
+    // The check of a new directory adds reads to the write.
+    const timeoutMs = request.joined === undefined ? 2 * attemptMs : attemptMs;
     return joinedClusterFromWire(await call(joinRequestToWire(request), { timeoutMs }));
   } finally {
     channel.close();

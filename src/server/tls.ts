@@ -1,7 +1,7 @@
-import { TLSSocket } from 'node:tls';
 import type { MethodHandler } from '../grpc-server/call.js';
 import { realClock } from '../nodejs/clock.js';
 import { CallError } from '../rpc/call-error.js';
+import { hasPeerRole } from '../rpc/certificate-name.js';
 import { toCallStatus } from '../rpc/status.js';
 import { errorMessage } from '../runtime/errors.js';
 import type { Logger } from '../runtime/logger.js';
@@ -11,7 +11,7 @@ import { CredentialsError, NotYetValid, type CredentialPaths } from '../tls/cred
 import { HandshakeLog } from '../tls/handshake-log.js';
 import type { ListenerTls } from '../tls/listener.js';
 import { peerRole, peerRoleOf } from '../tls/peer-role.js';
-import { certificateOf, type AllowedNames } from '../tls/verification.js';
+import type { AllowedNames } from '../tls/verification.js';
 import type { Given } from '../bootstrap/members.js';
 import type { TlsForScheme } from './peer-channel.js';
 
@@ -47,8 +47,7 @@ export const fromReplicasOnly = (handler: MethodHandler): MethodHandler => {
   return {
     request: 'single',
     handle: (message, call) => {
-      const certificate = call.socket instanceof TLSSocket ? certificateOf(call.socket) : undefined;
-      if (certificate !== undefined && peerRoleOf(certificate) !== undefined) handler.handle(message, call);
+      if (hasPeerRole(call.socket)) handler.handle(message, call);
       else call.end(toCallStatus(notAReplica));
     },
   };

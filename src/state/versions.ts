@@ -79,6 +79,8 @@ export interface StateVersion {
   readonly namesAuthors: boolean;
   /** The state records that an access file protects the cluster. */
   readonly recordsProtection: boolean;
+  /** An id can be reserved at the address of a member, so that its replacement can start on the same machine. */
+  readonly reservesSharedAddresses: boolean;
   /** A replica writes the snapshot format of the active version, so that replicas that are not upgraded yet can read it. */
   readonly snapshotFormat: number;
   /** Length of the digest. A version can only append fields; see `digestOf`. */
@@ -128,6 +130,7 @@ const initial: StateVersion = {
   rewritesClaims: false,
   namesAuthors: false,
   recordsProtection: false,
+  reservesSharedAddresses: false,
   snapshotFormat: 1,
   digestBytes: 48,
 };
@@ -243,6 +246,7 @@ const withProtection: StateVersion = {
   ...withWatchedFences,
   number: 18,
   recordsProtection: true,
+  reservesSharedAddresses: true,
 };
 
 const all = [

@@ -18,6 +18,8 @@ import { openChannel } from '../../src/rpc/channel.js';
 import { loadDescriptors } from '../../src/server/services/operator-services.js';
 import { startPrimaryBackup } from '../../src/server/start-primary-backup.js';
 import { startViewService } from '../../src/server/start-view-service.js';
+import { forClient, forLoopback, forPeer, TestAuthority } from '../support/certificates.js';
+import { freePorts } from '../support/free-ports.js';
 import { startLocalCluster, type LocalCluster } from '../support/local-cluster.js';
 import { errorOf, getOf, writeOf } from '../support/pipeline-stream.js';
 import { callOptions, RawClient } from '../support/raw-client.js';
@@ -333,10 +335,15 @@ describe('a server of primary/backup with an access file', () => {
     const directory = await mkdtemp(join(tmpdir(), 'synod-access-'));
     const access = join(directory, 'access.json');
     await writeFile(access, JSON.stringify({ users, roles }));
-    const views = await startViewService({ address: `unix:${join(directory, 'view')}` });
-    const address = `unix:${join(directory, 'server')}`;
-    const server = await startPrimaryBackup({ address, viewService: views.address, access });
-    const clerk = new Clerk({ viewService: views.address, token: 'shop-token' });
+    const authority = new TestAuthority();
+    const { ca } = authority;
+    const tls = { ca, ...authority.issue('server', forLoopback).identity };
+    const peerTls = { ca, ...authority.issue('peer', forPeer()).identity };
+    const views = await startViewService({ address: '127.0.0.1:0', tls });
+    const address = `127.0.0.1:${(await freePorts(1)).join()}`;
+    const server = await startPrimaryBackup({ address, viewService: views.address, access, tls, peerTls });
+    const clientTls = { ca, ...authority.issue('client', forClient).identity };
+    const clerk = new Clerk({ viewService: views.address, token: 'shop-token', tls: clientTls });
     try {
       await clerk.put('shop/1', 'v');
       expect((await rejection(clerk.put('other', 'v'), ClerkError)).reason).to.equal('ACCESS_DENIED');
@@ -344,6 +351,7 @@ describe('a server of primary/backup with an access file', () => {
       await clerk.close();
       await server.close();
       await views.close();
+      await authority.remove();
       await rm(directory, { recursive: true });
     }
   });

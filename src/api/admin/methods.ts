@@ -5,6 +5,7 @@ import {
 } from '../../../gen/synod/inspect/v1/inspect.js';
 import { MembersServiceService as members } from '../../../gen/synod/members/v1/members.js';
 import { SnapshotServiceService as snapshots } from '../../../gen/synod/snapshot/v1/snapshot.js';
+import { joinAddressFromWire } from '../../replica/membership/join-wire.js';
 import { logCallError } from '../../replica/requests/call-errors.js';
 import type { ServiceBackend } from '../../replica/requests/service-backend.js';
 import { replicaId, type ReplicaId } from '../../replicated-log/ids.js';
@@ -59,6 +60,11 @@ export function adminMethods(
       const operation = returnWhenAccepted === true ? 'begin' : 'change';
       const epoch = await untimed(call, () => operations()[operation](change, call.signal, callerOf(call)));
       return { epoch: epoch.number, firstSlot: epoch.firstSlot, voters: [...epoch.voters] };
+    }),
+    unary(members.reserve, forAdmins, async ({ peerAddress }, call) => {
+      const address = parseField(() => joinAddressFromWire(peerAddress));
+      checkCopyAccess(call, replica.administration);
+      return { id: await operations().reserve(address, call.signal, callerOf(call)) };
     }),
     unary(members.setPolicy, forAdmins, async ({ replaceAfterMs }, call) => {
       await operations().setPolicy(replaceAfterMs, call.signal, callerOf(call));

@@ -9,7 +9,7 @@ import { BackupTurns } from '../admin/backup-turns.js';
 import { barrier, frontendFor, rightsOf, type Call, type CalledReplica } from '../call/call.js';
 import { callerOf } from '../call/caller.js';
 import type { Traits } from '../call/context.js';
-import { confirmRights } from '../call/permissions.js';
+import { checkCopyAccess, confirmRights } from '../call/permissions.js';
 import { untimed } from '../call/untimed.js';
 import { responseStream, unary, type Method } from '../method.js';
 import { note } from '../trail/events.js';
@@ -61,9 +61,10 @@ export function operatorMethods(
     unary(clusterService.memberList, user, (request, call) =>
       cluster.memberList(request, () => barrier(call, replica)),
     ),
-    unary(clusterService.memberAdd, admin, (request, call) =>
-      cluster.memberAdd(request, call.signal, callerOf(call)),
-    ),
+    unary(clusterService.memberAdd, admin, (request, call) => {
+      checkCopyAccess(call, replica.administration);
+      return cluster.memberAdd(request, call.signal, callerOf(call));
+    }),
     unary(clusterService.memberUpdate, admin, (request, call) =>
       cluster.memberUpdate(request, call.signal, callerOf(call)),
     ),

@@ -1,4 +1,5 @@
 import { MembersServiceService as definition } from '../../../gen/synod/members/v1/members.js';
+import { realClock } from '../../nodejs/clock.js';
 import { CallError } from '../../rpc/call-error.js';
 import type { ClientFlags } from '../client.js';
 import { CommandFailure, exitCodes, interruptedExitCode, type ExitCode } from '../errors.js';
@@ -9,6 +10,7 @@ import {
   membersText,
   namesOf,
   policyText,
+  silentAfterMs,
   toleranceText,
   unreachableLines,
   type MemberReport,
@@ -29,6 +31,26 @@ export interface PolicyFlags extends ClientFlags {
 export async function listCommand(flags: ClientFlags, terminal: Terminal): Promise<ExitCode> {
   const members = await fetchMembers(flags, terminal);
   return printResult(terminal, flags, members, membersText(members));
+}
+
+/** Lets one new replica join at a peer address. @throws CommandFailure */
+export async function reserveCommand(
+  peerAddress: string,
+  flags: ClientFlags,
+  terminal: Terminal,
+): Promise<ExitCode> {
+  const members = await fetchMembers(flags, terminal);
+  const call = () => callAnyReplica(definition.reserve, { peerAddress }, flags, terminal);
+  let answer = await call();
+  // A member that has just stopped holds its address for a moment.
+  if (answer instanceof CallError && answer.reason === 'MEMBERS_NOT_READY') {
+    await realClock.sleep(silentAfterMs, terminal.interrupted);
+    answer = await call();
+  }
+  if (answer === undefined) throw noMajority(members);
+  if (answer instanceof CallError) throw refusedByCluster(answer);
+  const text = `reserved replica ${answer.id} for the peer address ${peerAddress}; start it with \`synod serve --join\`\n`;
+  return printResult(terminal, flags, { id: answer.id, peerAddress }, text);
 }
 
 /** Makes a learner a voter. @throws CommandFailure */

@@ -5,6 +5,7 @@ import {
   integer,
   jsonOption,
   parseDirectory,
+  parseEndpoint,
   parseId,
   repeated,
   valueOption,
@@ -68,6 +69,17 @@ export const memberDefinition = (): CommandGroup => ({
       options: clientOptions(),
       example: 'synod member list',
       load: async () => (await commands()).listCommand,
+    },
+    {
+      name: 'reserve',
+      description: 'let a new replica join a cluster that has authentication or an access file',
+      arguments: [new Argument('<peer-address>').argParser(withUsageError(parseEndpoint))],
+      options: clientOptions(),
+      notes: `
+Requires the role root. Then start the replica with \`synod serve --join\`. It needs no reservation if it has --peer-tls-cert.
+\`synod member remove\` withdraws a reservation.`,
+      example: 'synod member reserve 127.0.0.1:7204',
+      load: async () => (await commands()).reserveCommand,
     },
     ...changeDefinitions(),
     {

@@ -29,7 +29,7 @@ export interface MembersReport extends VotersReport {
 }
 
 /** Replicas greet each other every 500 ms. */
-const silentAfterMs = 1500;
+export const silentAfterMs = 1500;
 
 /** A learner that is not further behind can become a voter. */
 const caughtUpSlots = 256;

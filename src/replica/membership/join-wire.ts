@@ -33,11 +33,17 @@ export const joinRequestToWire = ({
   clientUrls: [...(listing?.clientUrls ?? [])],
 });
 
-/** @throws RangeError */
-export function joinRequestFromWire(message: JoinRequestMessage): JoinRequest {
-  const address = addressFromWire('peer', message.address);
+/** Returns the peer address of a new replica in its canonical form. @throws RangeError */
+export function joinAddressFromWire(text: string): string {
+  const address = addressFromWire('peer', text);
   if (isWildcard(parseAddress(address)))
     throw new RangeError(`the other replicas cannot connect to ${address}`);
+  return address;
+}
+
+/** @throws RangeError */
+export function joinRequestFromWire(message: JoinRequestMessage): JoinRequest {
+  const address = joinAddressFromWire(message.address);
   const { clusterId, replicaId: id } = message;
   return {
     directory: incarnation(message.incarnation),

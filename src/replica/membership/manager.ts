@@ -1,4 +1,5 @@
 import type { Caller } from '../../replicated-log/authors-wire.js';
+import { needsCredentials } from '../../state/auth/auth.js';
 import { encodeCommand } from '../../state/codec/command.js';
 import type { Result } from '../../state/operation.js';
 import type { KeyValueStateMachine } from '../../state/machine.js';
@@ -79,6 +80,12 @@ export class MembershipManager {
       membership: () => state.membership,
       isAvailable: () => state.version.hasMembership,
       storesListings: () => state.version.hasListings,
+      isProtected: () => {
+        const { auth, source } = state.administration;
+        // The state has no mark of an access file before state version 18, nor in the first moments of a cluster.
+        const hasAccessFile = settings.lacksAccessFile === false;
+        return hasAccessFile || needsCredentials(auth) || source?.isRestricted === true;
+      },
       cannotWrite: options.cannotWrite,
       unreachableReason: options.unreachableReason,
       changedAt: () => this.#changedAt,

@@ -2,6 +2,7 @@ import type { Caller } from '../../replicated-log/authors-wire.js';
 import type { Result } from '../../state/operation.js';
 import type { Incarnation, ReplicaId } from '../../replicated-log/ids.js';
 import {
+  announcedAt,
   changeDistanceSlots,
   includesMajority,
   isSettled,
@@ -19,7 +20,7 @@ import type { CancelSignal } from '../../runtime/cancellation.js';
 import { invalidArgument, logCallError, wrongCluster } from '../requests/call-errors.js';
 import { Completion, type CompletionOptions } from './completion.js';
 import type { ClusterIdentity } from './handshake.js';
-import { missingReservation, reservedId } from './reservations.js';
+import { missingReservation, reservedId, unreservedAddress } from './reservations.js';
 
 /** What a replica needs to take part in a cluster that it has joined. */
 export interface JoinedCluster extends Omit<ClusterIdentity, 'members'> {
@@ -43,6 +44,8 @@ export interface MemberOperationsOptions extends CompletionOptions {
   /** Whether all members can apply the commands for the membership (R14). */
   readonly isAvailable: () => boolean;
   readonly storesListings: () => boolean;
+  /** Whether clients need credentials for the data. */
+  readonly isProtected: () => boolean;
   readonly propose: (command: MemberCommand, signal: CancelSignal, caller?: Caller) => Promise<Result>;
   readonly readBarrier: (signal: CancelSignal) => Promise<void>;
   readonly identity: Omit<JoinedCluster, 'replica' | 'members'>;
@@ -62,6 +65,12 @@ export interface JoinTerms {
   /** Whether an operator must have added the address before, as in etcd. */
   readonly needsReservation?: boolean | undefined;
   readonly listing?: MemberListing | undefined;
+}
+
+/** A request to join, as the member that receives it has judged it. */
+interface CheckedTerms extends JoinTerms {
+  /** Whether the cluster demands a reservation, because the new replica would get data that clients need credentials for. */
+  readonly isProtected?: boolean;
 }
 
 const refusalTexts: Record<MemberRefusal, string> = {
@@ -125,7 +134,7 @@ export class MemberOperations {
    * Refuses the address of another member that is running. That of a stopped member is free, because its replacement often starts
    * on the same machine. @throws CallError
    */
-  requireFreeAddress(directory: Incarnation, address: string): void {
+  requireFreeAddress(directory: Incarnation | undefined, address: string): void {
     const { registry, silentAfterMs } = this.#options;
     const running = [
       ...registry.activeReplicas(silentAfterMs),
@@ -140,16 +149,23 @@ export class MemberOperations {
     throw (holder === registry.me ? membersRefused : membersNotReady)(message);
   }
 
+  /** Whether clients need credentials for the data, counting every change that any member has acknowledged. @throws CallError */
+  async isProtected(signal: CancelSignal): Promise<boolean> {
+    this.#requireAvailable();
+    await this.#catchUp(signal);
+    return this.#options.isProtected();
+  }
+
   /** Registers a new directory as a learner. A copy of the call returns the same id. @throws CallError */
   async join(
     directory: Incarnation,
     address: string,
     signal: CancelSignal,
-    terms: JoinTerms = {},
+    terms: CheckedTerms = {},
   ): Promise<JoinedCluster> {
     const { identity, registry, storesListings } = this.#options;
     // With the id, the command fails if the reservation is removed or taken meanwhile.
-    const id = terms.needsReservation ? await this.#reservedId(directory, address, signal) : undefined;
+    const id = await this.#reservedId(directory, address, terms, signal);
     const listing = storesListings() ? terms.listing : undefined;
     const result = await this.#propose(
       { kind: 'register', id, directory, address, ...(listing && { listing }) },
@@ -159,14 +175,42 @@ export class MemberOperations {
     return { ...identity, replica: result.id, members: registry.members };
   }
 
-  /** @throws CallError */
-  async #reservedId(directory: Incarnation, address: string, signal: CancelSignal): Promise<ReplicaId> {
-    const { membership, readBarrier, registry } = this.#options;
+  /** Returns undefined if the replica needs no reservation. @throws CallError */
+  async #reservedId(
+    directory: Incarnation,
+    address: string,
+    { needsReservation, isProtected }: CheckedTerms,
+    signal: CancelSignal,
+  ): Promise<ReplicaId | undefined> {
+    if (!needsReservation && !isProtected) return undefined;
+    const { membership, registry } = this.#options;
     // Another member may have accepted the reservation a moment ago.
-    await readBarrier(signal).catch(() => Promise.reject(noMajority()));
+    await this.#catchUp(signal);
     const id = reservedId(membership(), directory, address);
-    if (id === undefined) throw membersRefused(missingReservation(membership(), registry.members, address));
-    return id;
+    if (id !== undefined) return id;
+    throw membersRefused(
+      needsReservation
+        ? missingReservation(membership(), registry.members, address)
+        : unreservedAddress(address),
+    );
+  }
+
+  /** Lets one new directory join as a learner at an address, and returns its id. A copy of the call returns the same id. @throws CallError */
+  async reserve(address: string, signal: CancelSignal, caller?: Caller): Promise<ReplicaId> {
+    await this.#catchUp(signal);
+    const earlier = announcedAt(this.#options.membership(), address);
+    if (earlier !== undefined) return earlier.id;
+    this.requireFreeAddress(undefined, address);
+    return this.announce(
+      { id: undefined, address, becomesVoter: false, mayShareAddress: true },
+      signal,
+      caller,
+    );
+  }
+
+  /** @throws CallError */
+  #catchUp(signal: CancelSignal): Promise<void> {
+    return this.#options.readBarrier(signal).catch(() => Promise.reject(noMajority()));
   }
 
   /**
@@ -234,9 +278,9 @@ export class MemberOperations {
    * the replicas carry the change to its end by themselves. The former voters are needed until then. @throws CallError
    */
   async begin({ add, remove }: VoterChange, signal: CancelSignal, caller?: Caller): Promise<Epoch> {
-    const { membership, readBarrier } = this.#options;
+    const { membership } = this.#options;
     // Another replica may have reported the end of the last change already.
-    if (!isSettled(membership())) await readBarrier(signal).catch(() => Promise.reject(noMajority()));
+    if (!isSettled(membership())) await this.#catchUp(signal);
     const latest = latestEpoch(membership());
     this.#checkHarm(latest, { add, remove });
     this.#checkRegistered(latest, remove);
@@ -328,13 +372,18 @@ export class MemberOperations {
     return hasCaughtUp && lastContactMsAgo <= silentAfterMs;
   }
 
-  async #propose(command: MemberCommand, signal: CancelSignal, caller?: Caller): Promise<Result> {
+  /** @throws CallError */
+  #requireAvailable(): void {
     if (!this.#options.isAvailable())
       throw new CallError({
         code: 'UNIMPLEMENTED',
         reason: 'NOT_AVAILABLE',
         message: refusalTexts['not-available'],
       });
+  }
+
+  async #propose(command: MemberCommand, signal: CancelSignal, caller?: Caller): Promise<Result> {
+    this.#requireAvailable();
     const problem = memberCommandProblem(command);
     if (problem !== undefined) throw invalidArgument('BAD_REQUEST', problem);
     const result = await this.#options.propose(command, signal, caller).catch((error: unknown) => {

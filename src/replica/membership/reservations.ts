@@ -1,5 +1,8 @@
 // `etcdctl member add` reserves an id for an address. Tools for etcd rely on the refusal of a member that has no reservation: if it
 // joined, they would find it in the member list, skip the command, and leave it a learner.
+//
+// A learner gets all keys and values. A cluster whose clients need credentials therefore demands a reservation too, which only root
+// can make, unless a certificate shows that the new replica is a peer.
 
 import type { Incarnation, ReplicaId } from '../../replicated-log/ids.js';
 import {
@@ -23,6 +26,11 @@ export const reservedId = (
 export const isReserved = (membership: Membership, id: ReplicaId): boolean =>
   membership.replicas.some((replica) => replica.id === id && replica.directory === undefined) &&
   !neededReplicas(membership).includes(id);
+
+/** The refusal of a protected cluster. */
+export const unreservedAddress = (address: string): string =>
+  `its data is protected, so only a replica with a reservation or a peer certificate can join. As root, run \`synod member reserve ${address}\`, ` +
+  'and start the replica again';
 
 /** Describes why an address has no reservation, and the remedy. `members` has the addresses of founders that have not registered. */
 export function missingReservation(

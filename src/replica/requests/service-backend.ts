@@ -118,7 +118,7 @@ export interface ServiceBackend {
   readonly membership?: Membership;
   /** Changes the members. Undefined for an engine whose view service names the servers. */
   readonly memberOperations:
-    | Pick<MemberOperations, 'change' | 'promote' | 'begin' | 'announce' | 'setPolicy'>
+    | Pick<MemberOperations, 'change' | 'promote' | 'begin' | 'announce' | 'reserve' | 'setPolicy'>
     | undefined;
   readonly space: Space;
   readonly requestLimits: RequestLimits;

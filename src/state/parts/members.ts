@@ -3,6 +3,7 @@ import { replicaId, incarnation } from '../../replicated-log/ids.js';
 import { memberCommandProblem } from '../../replicated-log/membership-check.js';
 import {
   withoutListing,
+  withoutSharedAddress,
   withoutUrls,
   applyMemberCommand,
   foundedBy,
@@ -21,7 +22,8 @@ const rule: Rule<MemberCommand> = {
   apply({ state, slot }, command) {
     const { version, options } = state;
     if (!version.hasMembership) return { kind: 'members-refused', refusal: 'not-available' };
-    const listed = version.hasListings ? command : withoutListing(command);
+    const shared = version.reservesSharedAddresses ? command : withoutSharedAddress(command);
+    const listed = version.hasListings ? shared : withoutListing(shared);
     const known = version.hasPeerUrls ? listed : withoutUrls(listed);
     const { membership, result } = applyMemberCommand(
       state.membership,
@@ -69,8 +71,11 @@ function toWire(command: MemberCommand): WireKind {
       };
     }
     case 'announce': {
-      const { id, address, urls = [], becomesVoter } = command;
-      return { $case: 'announce', value: { replicaId: id, address, urls: [...urls], becomesVoter } };
+      const { id, address, urls = [], becomesVoter, mayShareAddress } = command;
+      return {
+        $case: 'announce',
+        value: { replicaId: id, address, urls: [...urls], becomesVoter, mayShareAddress },
+      };
     }
     case 'set-member-policy':
       return { $case: 'setMemberPolicy', value: { replaceAfterMs: command.replaceAfterMs } };
@@ -98,13 +103,14 @@ function fromWire(kind: WireKind): MemberCommand | undefined {
       };
     }
     case 'announce': {
-      const { replicaId: id, address, urls, becomesVoter } = kind.value;
+      const { replicaId: id, address, urls, becomesVoter, mayShareAddress } = kind.value;
       return {
         kind: 'announce',
         id: id === undefined ? undefined : replicaId(id),
         address,
         ...(urls.length > 0 && { urls }),
         becomesVoter,
+        ...(mayShareAddress === true && { mayShareAddress }),
       };
     }
     case 'setMemberPolicy':

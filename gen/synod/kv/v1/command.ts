@@ -264,6 +264,8 @@ export interface AnnounceOperation {
   becomesVoter: boolean;
   /** All peer URLs, one of which has the address. Ignored before state version 10. */
   urls: string[];
+  /** The address may be that of a member which the new replica is to replace. Ignored before state version 18. */
+  mayShareAddress?: boolean | undefined;
 }
 
 export interface SetMemberPolicyOperation {
@@ -1816,7 +1818,7 @@ export const SettleMembersOperation: MessageFns<SettleMembersOperation> = {
 };
 
 function createBaseAnnounceOperation(): AnnounceOperation {
-  return { replicaId: undefined, address: "", becomesVoter: false, urls: [] };
+  return { replicaId: undefined, address: "", becomesVoter: false, urls: [], mayShareAddress: undefined };
 }
 
 export const AnnounceOperation: MessageFns<AnnounceOperation> = {
@@ -1832,6 +1834,9 @@ export const AnnounceOperation: MessageFns<AnnounceOperation> = {
     }
     for (const v of message.urls) {
       writer.uint32(34).string(v!);
+    }
+    if (message.mayShareAddress !== undefined) {
+      writer.uint32(40).bool(message.mayShareAddress);
     }
     return writer;
   },
@@ -1879,6 +1884,14 @@ export const AnnounceOperation: MessageFns<AnnounceOperation> = {
             }
 
             message.urls.push(reader.string());
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.mayShareAddress = reader.bool();
             continue;
           }
         }

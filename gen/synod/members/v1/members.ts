@@ -44,6 +44,16 @@ export interface ChangeResponse {
   voters: number[];
 }
 
+export interface ReserveRequest {
+  /** Peer address of the new replica. It may be that of a stopped member. */
+  peerAddress: string;
+}
+
+export interface ReserveResponse {
+  /** Id that the new replica will have. */
+  id: number;
+}
+
 export interface SetPolicyRequest {
   /**
    * Time that a voter must be out of contact with a majority before a learner replaces
@@ -233,6 +243,98 @@ export const ChangeResponse: MessageFns<ChangeResponse> = {
   },
 };
 
+function createBaseReserveRequest(): ReserveRequest {
+  return { peerAddress: "" };
+}
+
+export const ReserveRequest: MessageFns<ReserveRequest> = {
+  encode(message: ReserveRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.peerAddress !== "") {
+      writer.uint32(10).string(message.peerAddress);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ReserveRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReserveRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.peerAddress = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseReserveResponse(): ReserveResponse {
+  return { id: 0 };
+}
+
+export const ReserveResponse: MessageFns<ReserveResponse> = {
+  encode(message: ReserveResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== 0) {
+      writer.uint32(8).uint64(message.id);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ReserveResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseReserveResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.id = longToNumber(reader.uint64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
 function createBaseSetPolicyRequest(): SetPolicyRequest {
   return { replaceAfterMs: 0 };
 }
@@ -334,6 +436,19 @@ export const MembersServiceService = {
     responseSerialize: (value: ChangeResponse): Buffer => Buffer.from(ChangeResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): ChangeResponse => ChangeResponse.decode(value),
   },
+  /**
+   * Reserve lets one new replica join as a learner at a peer address. A repeated call
+   * returns the same id until that replica has joined.
+   */
+  reserve: {
+    path: "/synod.members.v1.MembersService/Reserve" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: ReserveRequest): Buffer => Buffer.from(ReserveRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): ReserveRequest => ReserveRequest.decode(value),
+    responseSerialize: (value: ReserveResponse): Buffer => Buffer.from(ReserveResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): ReserveResponse => ReserveResponse.decode(value),
+  },
   /** SetPolicy sets when the cluster replaces a lost voter automatically. */
   setPolicy: {
     path: "/synod.members.v1.MembersService/SetPolicy" as const,
@@ -353,6 +468,11 @@ export interface MembersServiceServer extends UntypedServiceImplementation {
    * cluster completes an accepted change even if the call is cancelled.
    */
   change: handleUnaryCall<ChangeRequest, ChangeResponse>;
+  /**
+   * Reserve lets one new replica join as a learner at a peer address. A repeated call
+   * returns the same id until that replica has joined.
+   */
+  reserve: handleUnaryCall<ReserveRequest, ReserveResponse>;
   /** SetPolicy sets when the cluster replaces a lost voter automatically. */
   setPolicy: handleUnaryCall<SetPolicyRequest, SetPolicyResponse>;
 }
@@ -377,6 +497,25 @@ export interface MembersServiceClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: ChangeResponse) => void,
+  ): ClientUnaryCall;
+  /**
+   * Reserve lets one new replica join as a learner at a peer address. A repeated call
+   * returns the same id until that replica has joined.
+   */
+  reserve(
+    request: ReserveRequest,
+    callback: (error: ServiceError | null, response: ReserveResponse) => void,
+  ): ClientUnaryCall;
+  reserve(
+    request: ReserveRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: ReserveResponse) => void,
+  ): ClientUnaryCall;
+  reserve(
+    request: ReserveRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: ReserveResponse) => void,
   ): ClientUnaryCall;
   /** SetPolicy sets when the cluster replaces a lost voter automatically. */
   setPolicy(

@@ -120,6 +120,8 @@ const table: readonly (Row | string)[] = [
   { line: 'member add 2 @', ...alone },
   { line: 'member replace 1 --with 2 @', ...alone },
   { line: 'member remove 2 @', ...alone },
+  // After the rows above, which need replica 2 not to exist.
+  'member reserve unix:$IN/new.peer @',
   'member policy @',
   { line: 'member salvage $OUT/file --data-dir $IN/stopped', syncs: 2, isWhole: restores('file') },
   // The later rows give the replica shards, which this command reports as an obstacle.
