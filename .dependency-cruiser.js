@@ -143,7 +143,7 @@ const codecs = [
 
 /** Programs and workers, which nothing imports. */
 const programs =
-  '^src/(index|cli/(main|viewd|pbd|pbc)|cli/check/checker-worker|cli/sim/worker|nodejs/(code-cache|file-hash-worker|lmdb/writer)|(page|diagram)/browser/main)\\.tsx?$';
+  '^src/(index|cli/(main|viewd|pbd|pbc)|cli/check/checker-worker|cli/keys/job/guard|cli/sim/worker|nodejs/(code-cache|file-hash-worker|lmdb/writer)|(page|diagram)/browser/main)\\.tsx?$';
 const testPrograms = [
   '\\.test\\.ts$',
   '^bench/[^/]+\\.ts$',

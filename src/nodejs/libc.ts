@@ -6,7 +6,8 @@ import { getSystemErrorName } from 'node:util';
 /** Loaded at the first use, because koffi has no binary for some systems. */
 const loadKoffi = (): typeof Koffi => createRequire(import.meta.url)('koffi') as typeof Koffi;
 
-export type LibcFunction = (...args: readonly (number | string | ArrayBufferView)[]) => number;
+type LibcArgument = number | string | ArrayBufferView | readonly (string | null)[];
+export type LibcFunction = (...args: readonly LibcArgument[]) => number;
 
 const functions = new Map<string, LibcFunction>();
 
@@ -24,8 +25,9 @@ export function libcFunction(declaration: string): LibcFunction {
   const call: LibcFunction = (...args) => {
     const result = Number(native(...args));
     if (result >= 0) return result;
-    const code = getSystemErrorName(-koffi.errno());
-    throw Object.assign(new Error(code), { code });
+    const errno = -koffi.errno();
+    const code = getSystemErrorName(errno);
+    throw Object.assign(new Error(code), { code, errno });
   };
   functions.set(declaration, call);
   return call;

@@ -25,6 +25,8 @@ export const isLeaseNotFound = (error: unknown): boolean =>
 export class Lease {
   readonly #options: LeaseOptions;
   readonly #ended = new AbortController();
+  /** The lease lasts at least until then. */
+  #endMs: number;
 
   constructor(
     readonly id: string,
@@ -32,6 +34,7 @@ export class Lease {
     options: LeaseOptions,
   ) {
     this.#options = options;
+    this.#endMs = options.requestedMs + renewedMs(ttlSeconds);
     const onClosing = () => this.#ended.abort();
     options.closing.addEventListener('abort', onClosing);
     this.ended.addEventListener('abort', () => options.closing.removeEventListener('abort', onClosing));
@@ -42,6 +45,11 @@ export class Lease {
   /** Aborts when the lease has ended, or may have ended because no replica has renewed it in time. */
   get ended(): AbortSignal {
     return this.#ended.signal;
+  }
+
+  /** The time until `ended` aborts, unless the lease is renewed or revoked meanwhile. */
+  get remainingMs(): number {
+    return this.ended.aborted ? 0 : Math.max(0, this.#endMs - this.#options.clock.now());
   }
 
   /** Deletes the keys of the lease. @throws ClerkError */
@@ -63,15 +71,18 @@ export class Lease {
     const { clock, renew, requestedMs } = this.#options;
     const ttlMs = renewedMs(this.ttlSeconds);
     const isOver = () => this.#ended.signal.aborted;
-    for (let sentMs = requestedMs, endMs = requestedMs + ttlMs; !isOver();) {
+    for (let sentMs = requestedMs; !isOver();) {
       // The pause counts from the last request, because a slow response has used up a part of the lease.
-      await clock.sleep(Math.max(0, Math.min(sentMs + ttlMs / 3, endMs) - clock.now()), this.#ended.signal);
+      await clock.sleep(
+        Math.max(0, Math.min(sentMs + ttlMs / 3, this.#endMs) - clock.now()),
+        this.#ended.signal,
+      );
       sentMs = clock.now();
       if (isOver()) return;
       try {
-        if (sentMs < endMs) await renew(endMs - sentMs);
+        if (sentMs < this.#endMs) await renew(this.#endMs - sentMs);
         else this.#ended.abort();
-        endMs = sentMs + ttlMs;
+        this.#endMs = sentMs + ttlMs;
       } catch (error) {
         // After another failure, the end of the lease decides.
         if (isLeaseNotFound(error)) this.#ended.abort();

@@ -53,6 +53,11 @@ export class Lock {
     return this.lease.ended;
   }
 
+  /** The time until `lost` aborts, unless the lock is renewed or deleted meanwhile. */
+  get remainingMs(): number {
+    return this.lease.remainingMs;
+  }
+
   /** Replaces the value, unless the lock is lost. Returns whether it was replaced. @throws ClerkError */
   async update(value: Bytes, limits?: CallLimits): Promise<boolean> {
     check.bytes(value, 'value');

@@ -159,7 +159,7 @@ describe('The commands of the versioned store', () => {
       trap 'echo one' INT
       trap 'sleep 0.2; echo two; exit 9' TERM
       echo ready
-      for _ in $(seq 200); do sleep 0.05; done`;
+      for _ in $(seq 200); do sleep 0.05; done 2> /dev/null`;
     const running = new RunningCommand(['lock', ...endpoints, 's', '--', 'sh', '-c', program]);
     await running.printed('stdout', /ready/);
     for (const count of [1, 2]) {
