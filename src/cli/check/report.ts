@@ -76,12 +76,18 @@ export interface CheckResult extends CheckFiles {
 
 const toTenths = (ms: number): number => Math.round(ms * 10) / 10;
 
+function verdictOf({ verdict, transactions }: CheckResult): CheckVerdict['kind'] {
+  if (transactions?.violation !== undefined) return 'violated';
+  // A watch that loses its last changes must not pass.
+  return verdict.kind === 'linearizable' && transactions?.isComplete === false ? 'unknown' : verdict.kind;
+}
+
 export function createCheckReport(result: CheckResult): CheckReport {
   const { plan, verdict, stats, transactions, pictureFile: picture } = result;
   const { p50, p99, max } = stats.latenciesMs ?? { p50: 0, p99: 0, max: 0 };
   const { get, put, append, 'put-hash': putHash } = stats.calls;
   return {
-    verdict: transactions?.violation === undefined ? verdict.kind : 'violated',
+    verdict: verdictOf(result),
     interrupted: result.interrupted,
     durationMs: Math.round(stats.durationMs),
     clients: plan.clientCount,
@@ -137,7 +143,9 @@ function verdictText(report: CheckReport): string {
     return `violated: the transactions and watches contradict each other\n${transactions.violation}. Times are milliseconds from the start.`;
   }
   if (exhausted === null) {
-    return `linearizable: ${answered} responses on ${keys} keys`;
+    return report.verdict === 'unknown'
+      ? 'unknown: the transactions could not be checked\nNo violation was found. Let the cluster recover before the run ends.'
+      : `linearizable: ${answered} responses on ${keys} keys`;
   }
   const { limit, key, keysJudged } = exhausted;
   const where =

@@ -64,7 +64,7 @@ describe('The verdict of synod check', () => {
     );
     const unchecked = { ...transactions, violation: undefined, isComplete: false };
     expect(await reportOn(linearizable, undefined, unchecked)).to.match(
-      /^linearizable: [^]*^transactions +8, and 20 changes watched; not checked, because /m,
+      /^unknown: [^]*^transactions +8, and 20 changes watched; not checked, because /m,
     );
   });
 
