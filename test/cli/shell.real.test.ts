@@ -57,7 +57,10 @@ describe('The shell', () => {
       put greeting -
       exit
       get greeting`;
-    const { exit, stdout, stderr } = await runCommand(commandLine, { input, environment: { HOME: home } });
+    const { exit, stdout, stderr } = await runCommand([...commandLine, '--keep-going'], {
+      input,
+      environment: { HOME: home },
+    });
     expect([exit, stdout]).to.deep.equal([1, 'hello, world\ngreeting\n']);
     expect(stderr.replaceAll(/(?<=line 8: ).*/g, '…').split('\n')).to.deep.equal([
       'line 4: key not found',
@@ -70,9 +73,15 @@ describe('The shell', () => {
     expect((await runCommand(commandLine, { input: 'put a b\n' })).exit).to.equal(0);
   });
 
+  it('stops a pipe at a failure other than a missing key', async () => {
+    const input = 'get missing\nput old/a 1\nimport no-such-copy\ndel old/ --prefix\n';
+    expect((await runCommand(commandLine, { input })).stderr).to.include('line 3: stopped here');
+    expect((await runCommand(commandLine, { input: 'get old/a\ndel old/a\n' })).stdout).to.equal('1\n1\n');
+  });
+
   it('answers each line at once, with one session for all', async () => {
     const before = cluster.replicas[0]!.status().openSessions;
-    const shell = new RunningCommand([...commandLine, '--json']);
+    const shell = new RunningCommand([...commandLine, '--json', '--keep-going']);
     shell.write('put a 1\nput a\n');
     await shell.printed('stdout', /^\{\}\n\{"error":.*\}\n$/);
     shell.write('append a 2\nget a\n');

@@ -12,7 +12,7 @@ import { interact } from './interactive.js';
 /** Runs the commands on standard input. They share their connections. */
 export async function shellCommand(
   definitions: readonly Definition[],
-  flags: ClientFlags,
+  flags: ClientFlags & { readonly keepGoing?: boolean },
   processTerminal: Terminal,
   shell: Command,
 ): Promise<ExitCode> {
@@ -33,17 +33,18 @@ export async function shellCommand(
   try {
     return await (isTyped
       ? interact(open, flags, terminal)
-      : runScript(processTerminal.openInput(), open, terminal));
+      : runScript(processTerminal.openInput(), open, terminal, flags.keepGoing ?? false));
   } finally {
     await Promise.all(Array.from(sharedClerks.values(), (clerk) => clerk.close()));
   }
 }
 
-/** Runs all lines of a pipe or file. Returns the exit code of the first command that failed. */
+/** Runs the lines of a pipe or file. Returns the exit code of the first command that failed. */
 async function runScript(
   input: Readable,
   open: (terminal: Terminal) => ShellCommands,
   terminal: Terminal,
+  keepsGoing: boolean,
 ): Promise<ExitCode> {
   let lineNumber = 0;
   let failure: ExitCode = exitCodes.done;
@@ -57,6 +58,10 @@ async function runScript(
       failure ||= exitCode;
       await waitForReader(terminal);
       if (commands.hasExited || signal.aborted) break;
+      if (keepsGoing || exitCode === exitCodes.done || exitCode === exitCodes.keyMissing) continue;
+      // A later line may rely on this one, as a `del` does on the `import` of a copy.
+      note('stopped here; with --keep-going, the remaining lines would run');
+      break;
     }
   } catch (error) {
     if (!signal.aborted) throw error;

@@ -1,3 +1,4 @@
+import { Option } from 'commander';
 import { clientOptions } from '../flags.js';
 import type { CommandDefinition, Definition } from '../parser.js';
 
@@ -5,7 +6,10 @@ import type { CommandDefinition, Definition } from '../parser.js';
 export const shellDefinition = (commands: () => readonly Definition[]): CommandDefinition => ({
   name: 'shell',
   description: 'run client commands interactively, or from a pipe or file',
-  options: clientOptions(),
+  options: [
+    ...clientOptions(),
+    new Option('--keep-going', 'continue a pipe or file after a command has failed'),
+  ],
   notes: `
 Input:
   Each line is a command: put greeting 'hello, world'
