@@ -18,6 +18,8 @@ export interface CredentialFlags {
   readonly ca?: string;
   readonly cert?: string;
   readonly key?: string;
+  /** Set by a connections file on the command line, whose cluster must not get the token of another. */
+  readonly ignoresVariables?: boolean;
 }
 
 /**
@@ -61,9 +63,10 @@ export async function tlsFiles({ ca, cert, key }: CredentialFlags): Promise<Clie
 }
 
 function tokenFrom(
-  { tokenFile, endpoints }: { readonly tokenFile?: string; readonly endpoints: readonly string[] },
+  { tokenFile, endpoints, ignoresVariables }: CredentialFlags & { readonly endpoints: readonly string[] },
   isEncrypted: boolean,
 ): string | undefined {
+  if (tokenFile === undefined && ignoresVariables) return undefined;
   const token =
     tokenFile === undefined ? process.env[tokenVariable] : readSecret(tokenFile, '--token-file').trim();
   if (token === undefined || (token === '' && tokenFile === undefined)) return undefined;

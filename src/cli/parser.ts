@@ -77,7 +77,7 @@ export function newProgram(
       const { connections } = command.opts<{ connections?: string }>();
       if (connections !== undefined) {
         const { applyConnections } = await import('./config/connections.js');
-        await applyConnections(command, connections, terminal);
+        await applyConnections(command, connections);
       }
       removeSchemes(command);
       const action = await load();

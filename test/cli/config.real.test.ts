@@ -82,11 +82,12 @@ describe('a configuration file', () => {
     expect(await valuesOf(text)).to.deep.equal(parsed(flags.split(/\s+/)).opts());
   });
 
-  it('yields to the environment, which yields to the command line', async () => {
+  it('overrides the environment, and yields to the command line', async () => {
     expect(await valuesOf('log-level: debug')).to.include({ logLevel: 'debug' });
     process.env['SYNOD_LOG_LEVEL'] = 'warn';
     try {
-      expect(await valuesOf('log-level: debug')).to.include({ logLevel: 'warn' });
+      expect(await valuesOf('id: 1')).to.include({ logLevel: 'warn' });
+      expect(await valuesOf('log-level: debug')).to.include({ logLevel: 'debug' });
       expect(await valuesOf('log-level: debug', '--log-level', 'info')).to.include({ logLevel: 'info' });
     } finally {
       delete process.env['SYNOD_LOG_LEVEL'];

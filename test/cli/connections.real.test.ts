@@ -29,19 +29,19 @@ describe('The connections file', () => {
   let file: string;
   const beside = (name: string): string => join(directory.path, 'move', name);
 
-  /** Returns the flags that a command gets, and what it prints before it starts. */
-  async function parsed(text: string, commandLine: string): Promise<{ flags: object; notes: string }> {
+  /** Returns the flags that a command gets. */
+  async function parsed(text: string, commandLine: string): Promise<object> {
     writeFileSync(file, text);
-    const terminal = new FakeTerminal();
-    const program = synodProgram(terminal, () => undefined);
+    const program = synodProgram(new FakeTerminal(), () => undefined);
     let flags = {};
     for (const command of leafCommands(program))
       command.action(async () => {
-        await applyConnections(command, file, terminal);
+        await applyConnections(command, file);
         flags = command.opts();
       });
-    await program.parseAsync(commandLine.split(' '), { from: 'user' });
-    return { flags, notes: terminal.stderr };
+    const naming = process.env['SYNOD_CONNECTIONS'] === undefined ? ['--connections', file] : [];
+    await program.parseAsync([...commandLine.split(' '), ...naming], { from: 'user' });
+    return flags;
   }
 
   beforeEach(async () => {
@@ -50,7 +50,7 @@ describe('The connections file', () => {
     file = beside('move.yaml');
   });
   afterEach(async () => {
-    for (const name of ['ENDPOINTS', 'USER']) delete process.env[`SYNOD_${name}`];
+    for (const name of ['CONNECTIONS', 'ENDPOINTS', 'USER']) delete process.env[`SYNOD_${name}`];
     await directory.remove();
   });
 
@@ -59,7 +59,7 @@ describe('The connections file', () => {
     ['migrate-back', 'to'],
   ])
     it(`gives both sides to ${command}, with paths that start at the file`, async () => {
-      expect((await parsed(bothSides, `${command} --dry-run`)).flags).to.deep.include({
+      expect(await parsed(bothSides, `${command} --dry-run`)).to.deep.include({
         endpoints: ['https://a:3379', 'https://b:3379'],
         ca: beside('tls/ca.crt'),
         tokenFile: '/secrets/token',
@@ -73,28 +73,22 @@ describe('The connections file', () => {
     });
 
   it("gives etcd's addresses to no other command that has --from or --to", async () => {
-    expect((await parsed(bothSides, 'history key')).flags).not.to.have.any.keys('from', 'to', 'etcd');
+    expect(await parsed(bothSides, 'history key')).not.to.have.any.keys('from', 'to', 'etcd');
   });
 
   it('yields to flags, also for the kind of login', async () => {
-    const { flags, notes } = await parsed(bothSides, 'migrate --from c:1 --ca own.crt --user root');
+    const flags = await parsed(bothSides, 'migrate --from c:1 --ca own.crt --user root --password-file own');
     expect(flags).to.include({ from: 'c:1', ca: 'own.crt', user: 'root', fromUser: '007' });
     expect(flags).not.to.have.property('tokenFile');
-    expect(notes).to.equal('');
     const withToken = await parsed('user: root\npassword-file: password', 'status --token-file token');
-    expect(withToken.flags).not.to.have.any.keys('user', 'passwordFile');
+    expect(withToken).not.to.have.any.keys('user', 'passwordFile');
   });
 
-  it('yields to variables, with a warning if they differ', async () => {
-    process.env['SYNOD_ENDPOINTS'] = 'https://a:3379,https://b:3379';
-    expect((await parsed(bothSides, 'status')).notes).to.equal('');
-    process.env['SYNOD_ENDPOINTS'] = 'c:1';
+  it('may be repeated or completed by variables if a variable names it', async () => {
+    process.env['SYNOD_CONNECTIONS'] = file;
+    process.env['SYNOD_ENDPOINTS'] = 'a:1';
     process.env['SYNOD_USER'] = 'root';
-    const { flags, notes } = await parsed(bothSides, 'status');
-    expect(flags).to.deep.include({ endpoints: ['c:1'], user: 'root' });
-    expect(notes).to.equal(
-      `warning: SYNOD_ENDPOINTS overrides endpoints in ${file}\nwarning: SYNOD_USER overrides token-file in ${file}\n`,
-    );
+    expect(await parsed('endpoints: a:1', 'status')).to.deep.include({ endpoints: ['a:1'], user: 'root' });
   });
 
   it('connects commands and a shell, by its flag or its variable', async () => {

@@ -5,7 +5,6 @@ import { dirname, resolve } from 'node:path';
 import { parseAddress, splitEndpoint } from '../../rpc/address.js';
 import { wrongUsage } from '../errors.js';
 import { connectionOptions, defaultTimeoutMs, fileOption, valueOption } from '../flags.js';
-import type { Terminal } from '../terminal.js';
 import { readConfig, type FileFormat } from './file.js';
 
 const synodSettings = ['endpoints', 'ca', 'cert', 'key', 'token-file', 'user', 'password-file'];
@@ -64,27 +63,55 @@ async function readConnections(path: string): Promise<ReadonlyMap<string, unknow
   return values;
 }
 
-/** Sets the flags of a parsed command that neither its command line nor the environment has given. @throws CommandFailure */
-export async function applyConnections(command: Command, path: string, terminal: Terminal): Promise<void> {
+/** Where a flag can come from, the strongest first. `shell` is the command line of `synod shell`. */
+const sources = ['cli', 'shell', 'env'];
+
+/**
+ * Completes the flags of a parsed command from its file. The file replaces all settings from weaker sources than the one that names it,
+ * because those can be the addresses and credentials of another cluster.
+ * @throws CommandFailure
+ */
+export async function applyConnections(command: Command, path: string): Promise<void> {
   const side = etcdSides.get(command.name()) ?? 'etcd';
   const optionNamed = (name: string | undefined): Option | undefined =>
-    command.options.find((option) => option.name() === name);
-  const sourceOf = (option: Option | undefined): string | undefined =>
-    option && command.getOptionValueSource(option.attributeName());
-  const isGiven = (option: Option | undefined): boolean => ['cli', 'env'].includes(sourceOf(option) ?? '');
+    command.options.find((option) => option.name() === name?.replace(/^etcd/, side));
+  const sourceOf = (option: Option | undefined): string =>
+    (option && command.getOptionValueSource(option.attributeName())) ?? 'default';
+  const valueOf = (option: Option | undefined): unknown =>
+    option && command.getOptionValue(option.attributeName());
+  const fileSource = sourceOf(optionNamed('connections'));
+  const weaker = sources.slice(sources.indexOf(fileSource) + 1);
+  const values = await readConnections(path);
 
-  for (const [name, value] of await readConnections(path)) {
-    const option = optionNamed(name.replace(/^etcd/, side));
+  const hasOwnAddress = values.has('endpoints') || sourceOf(optionNamed('view-service')) === 'cli';
+  if (!hasOwnAddress && weaker.includes(sourceOf(optionNamed('endpoints'))))
+    throw wrongUsage(`${path} does not say which cluster is meant; add endpoints to it, or pass --endpoints`);
+  for (const option of [...synodSettings, 'view-service'].map(optionNamed))
+    if (option !== undefined && weaker.includes(sourceOf(option)))
+      command.setOptionValueWithSource(option.attributeName(), option.defaultValue, 'default');
+
+  for (const [name, value] of values) {
+    const option = optionNamed(name);
     if (option === undefined) continue;
-    const winner = [option, optionNamed(replacingFlags.get(name))].find(isGiven);
-    if (winner === undefined) {
-      command.setOptionValueWithSource(option.attributeName(), value, 'config');
-      continue;
-    }
-    // A forgotten variable would lead a move to another cluster than the file names.
-    const given = String(command.getOptionValue(winner.attributeName()));
-    const isSame = [given, resolve(given)].includes(String(value));
-    if (sourceOf(winner) === 'env' && !isSame)
-      terminal.note(`warning: ${winner.envVar} overrides ${name} in ${path}`);
+    const winner = [option, optionNamed(replacingFlags.get(name))].find((one) =>
+      sources.includes(sourceOf(one)),
+    );
+    const given = String(valueOf(winner));
+    if (winner === undefined) command.setOptionValueWithSource(option.attributeName(), value, 'config');
+    else if (sourceOf(winner) === 'env' && ![given, resolve(given)].includes(String(value)))
+      throw wrongUsage(
+        `${winner.envVar} contradicts ${name} in ${path}, which SYNOD_CONNECTIONS names; unset one of the variables`,
+      );
   }
+
+  if (fileSource === 'env') return;
+  command.setOptionValueWithSource('ignoresVariables', true, 'config');
+  for (const prefix of ['', 'etcd-'])
+    if (
+      valueOf(optionNamed(`${prefix}user`)) !== undefined &&
+      valueOf(optionNamed(`${prefix}password-file`)) === undefined
+    )
+      throw wrongUsage(
+        `--connections takes no password from the environment; add ${prefix}password-file to ${path}, or pass its flag`,
+      );
 }

@@ -16,7 +16,7 @@ export function serveParser(): Command {
 }
 
 /**
- * Returns the flags of a parsed command line, completed by a configuration file. Flags and the environment take precedence.
+ * Returns the flags of a parsed command line, completed by a configuration file. Flags take precedence, and the environment comes last.
  * @throws CommandFailure
  */
 export async function withConfigFile(commandLine: Command, path: string): Promise<Command> {
@@ -26,8 +26,9 @@ export async function withConfigFile(commandLine: Command, path: string): Promis
     adviceOn: () => 'see the flags in synod serve --help',
   };
   const merged = serveParser();
+  // Commander would let the environment replace a value with the source `config`.
   for (const [name, value] of await readConfig(path, format))
-    merged.setOptionValueWithSource(name, value, 'config');
+    merged.setOptionValueWithSource(name, value, 'cli');
   for (const [name, value] of Object.entries<unknown>(commandLine.opts())) {
     if (commandLine.getOptionValueSource(name) === 'cli') merged.setOptionValueWithSource(name, value, 'cli');
   }

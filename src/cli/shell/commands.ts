@@ -22,9 +22,18 @@ export class ShellCommands {
     private readonly terminal: Terminal,
   ) {
     this.program = newProgram(definitions, terminal, (exitCode) => (this.#exitCode = exitCode));
-    for (const command of this.program.commands.flatMap((each) => [each, ...each.commands]))
-      for (const name of Object.keys(flags))
-        command.setOptionValueWithSource(name, shell.getOptionValue(name), shell.getOptionValueSource(name));
+    const commands = this.program.commands.flatMap((each) => [each, ...each.commands]);
+    for (const name of Object.keys(flags)) {
+      const source = shell.getOptionValueSource(name);
+      // Each command reads its connections file, which can be another than that of the shell.
+      if (source === 'config') continue;
+      for (const command of commands)
+        command.setOptionValueWithSource(
+          name,
+          shell.getOptionValue(name),
+          source === 'cli' ? 'shell' : source,
+        );
+    }
     this.program
       .command('exit')
       .alias('quit')
