@@ -70,7 +70,7 @@ async function addGroup(root: Group, group: Group): Promise<void> {
 
 /** Gives each group one of the prefixes. */
 async function shard(root: Group, ...others: Group[]): Promise<void> {
-  await command(root, 'shard', 'allow', '', '--depth', '1');
+  await command(root, 'shard', 'allow', '', '--allow-empty-prefix', '--depth', '1');
   await command(root, 'shard', 'balance', 'off');
   for (const group of others) await addGroup(root, group);
   for (const index of others.keys())

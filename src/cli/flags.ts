@@ -132,6 +132,21 @@ export const dataDirOption = (description: string): Option =>
 
 export const forceOption = (): Option => new Option('--force', 'overwrite an existing file');
 
+export interface EmptyPrefixFlags {
+  readonly allowEmptyPrefix?: boolean;
+}
+
+export const emptyPrefixOption = (): Option =>
+  new Option('--allow-empty-prefix', 'accept an empty prefix, which selects all keys');
+
+/** An empty prefix is usually a variable of a script that is not set. @throws CommandFailure */
+export function checkPrefix(prefix: string, { allowEmptyPrefix }: EmptyPrefixFlags): void {
+  if (prefix === '' && !allowEmptyPrefix)
+    throw wrongUsage(
+      'the prefix is empty, and would select all keys; to mean that, add --allow-empty-prefix',
+    );
+}
+
 export const jsonOption = (): Option => new Option('--json', 'print results and errors as JSON');
 
 export const logLevelOption = (level: LogLevel): Option =>

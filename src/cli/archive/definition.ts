@@ -3,6 +3,7 @@ import type { Target } from '../../backup/archive/archive.js';
 import {
   clientOptions,
   connectionOptions,
+  emptyPrefixOption,
   integer,
   jsonOption,
   logLevelOption,
@@ -114,6 +115,7 @@ export const undoDefinition = (): CommandDefinition => ({
       parseRevision,
     ),
     new Option('--delete-new', 'also delete the keys that were created since'),
+    emptyPrefixOption(),
     new Option('--yes', 'write the changes, instead of printing them'),
   ],
   example: 'synod undo config/ --to 14:05 --archive /var/backups/synod',

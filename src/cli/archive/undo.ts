@@ -6,7 +6,7 @@ import { unitNamer, type UnitNamer } from '../../client/store/units.js';
 import { CallError } from '../../rpc/call-error.js';
 import { call, type ClientFlags } from '../client.js';
 import { CommandFailure, exitCodes, wrongUsage, type ExitCode } from '../errors.js';
-import { defaultTimeoutMs } from '../flags.js';
+import { checkPrefix, defaultTimeoutMs, type EmptyPrefixFlags } from '../flags.js';
 import { counted, formatDuration, shellWord } from '../format.js';
 import { callAnyReplica } from '../member/calls.js';
 import { refused } from '../shards/calls.js';
@@ -18,10 +18,11 @@ import { Selection } from '../../backup/undo/selection.js';
 import { readUndo, type SourceFlags, type Undo } from './undo-source.js';
 import { preview, UndoWriter } from '../../backup/undo/write.js';
 
-interface UndoFlags extends SourceFlags {
+interface UndoFlags extends SourceFlags, EmptyPrefixFlags {
   readonly exact?: readonly string[];
   readonly kubernetesNamespace?: readonly string[];
   readonly yes?: boolean;
+  readonly connections?: string;
 }
 
 /** The command that does what a preview has shown. It has no password. */
@@ -33,6 +34,7 @@ function commandFor(prefixes: readonly string[], { to, seen, history }: Undo, fl
     seen,
     archive: flags.archive,
     history,
+    connections: flags.ignoresVariables ? flags.connections : undefined,
     endpoints: flags.endpoints.join(),
     timeout: flags.timeout === defaultTimeoutMs ? undefined : formatDuration(flags.timeout),
     ca: flags.ca,
@@ -45,7 +47,12 @@ function commandFor(prefixes: readonly string[], { to, seen, history }: Undo, fl
   const options = Object.entries(values).flatMap(([name, given = []]) =>
     [given].flat().flatMap((value) => [`--${name}`, `${value}`]),
   );
-  const words = [...options, ...(flags.deleteNew ? ['--delete-new'] : []), '--yes'];
+  const words = [
+    ...options,
+    ...(flags.allowEmptyPrefix ? ['--allow-empty-prefix'] : []),
+    ...(flags.deleteNew ? ['--delete-new'] : []),
+    '--yes',
+  ];
   const resemblesFlag = prefixes.some((prefix) => prefix.startsWith('-'));
   return ['synod', 'undo', ...(resemblesFlag ? [...words, '--', ...prefixes] : [...prefixes, ...words])]
     .map(shellWord)
@@ -72,6 +79,7 @@ export async function undoCommand(
   terminal: Terminal,
 ): Promise<ExitCode> {
   const { exact = [], kubernetesNamespace = [], yes = false, json = false } = flags;
+  for (const prefix of prefixes) checkPrefix(prefix, flags);
   const selection = new Selection(prefixes, exact, kubernetesNamespace);
   if (selection.ranges.length === 0)
     throw wrongUsage('name a prefix, a key with --exact, or --kubernetes-namespace');

@@ -1,7 +1,7 @@
 import { Argument } from 'commander';
 import { isIP } from 'node:net';
 import { withoutFinalDot } from '../../tls/host-name.js';
-import { integer, jsonOption, valueOption } from '../flags.js';
+import { integer, jsonOption, valueOption, parseDirectory, withUsageError } from '../flags.js';
 import type { CommandDefinition } from '../parser.js';
 
 const defaultNames = ['peer', 'server', 'client'];
@@ -29,7 +29,7 @@ function parseHosts(text: string): string[] {
 export const certsDefinition = (): CommandDefinition => ({
   name: 'certs',
   description: "issue or renew a cluster's TLS certificates with a private CA",
-  arguments: [new Argument('<directory>')],
+  arguments: [new Argument('<directory>').argParser(withUsageError(parseDirectory))],
   options: [
     valueOption(
       '--for <names>',

@@ -1,5 +1,12 @@
 import { Argument, Option } from 'commander';
-import { clientOptions, integer, parseEndpoint, valueOption, withUsageError } from '../flags.js';
+import {
+  clientOptions,
+  emptyPrefixOption,
+  integer,
+  parseEndpoint,
+  valueOption,
+  withUsageError,
+} from '../flags.js';
 import type { CommandDefinition, CommandGroup } from '../parser.js';
 
 const groupArgument = (name = '<group>'): Argument =>
@@ -80,6 +87,7 @@ const changeDefinitions = (): CommandDefinition[] => [
         '--each-key',
         'each key is a unit, so revisions no longer order the writes to different keys',
       ),
+      emptyPrefixOption(),
     ],
     notes:
       '\nTransactions and deletions over several units are rejected from then on. `synod shard gather` ends a rule.',
@@ -102,6 +110,7 @@ const changeDefinitions = (): CommandDefinition[] => [
       ...waitOptions(),
       new Option('--unpin', 'let the shards be spread again').conflicts('cancel'),
       new Option('--cancel', 'keep the shards that have not moved yet where they are'),
+      emptyPrefixOption(),
     ],
     example: 'synod shard move /tenants/acme/ 3',
     load: async () => (await import('./shards.js')).moveCommand,
@@ -110,7 +119,7 @@ const changeDefinitions = (): CommandDefinition[] => [
     name: 'gather',
     description: 'move the keys of a rule back to group 1, and end the rule',
     arguments: [new Argument('<prefix>')],
-    options: clientOptions(),
+    options: [...clientOptions(), emptyPrefixOption()],
     example: 'synod shard gather /tenants/',
     load: async () => (await import('./shards.js')).gatherCommand,
   },

@@ -2,6 +2,7 @@ import { ShardServiceService as service, type Shard } from '../../../gen/synod/s
 import { printable } from '../../runtime/printable.js';
 import type { ClientFlags } from '../client.js';
 import { wrongUsage, type ExitCode } from '../errors.js';
+import { checkPrefix, type EmptyPrefixFlags } from '../flags.js';
 import { formatSize } from '../format.js';
 import { alignColumns, joinLines } from '../layout.js';
 import { printResult, type Terminal } from '../terminal.js';
@@ -76,9 +77,10 @@ export async function whereCommand(key: string, flags: ClientFlags, terminal: Te
 
 export async function allowCommand(
   prefix: string,
-  flags: ClientFlags & { readonly depth?: number; readonly eachKey?: boolean },
+  flags: ClientFlags & EmptyPrefixFlags & { readonly depth?: number; readonly eachKey?: boolean },
   terminal: Terminal,
 ): Promise<ExitCode> {
+  checkPrefix(prefix, flags);
   const { depth = 0, eachKey } = flags;
   if (depth === 0 && !eachKey) throw wrongUsage('define the units with --depth or --each-key');
   await call(service.allow, { prefix: Buffer.from(prefix), depth }, flags, terminal);
@@ -113,9 +115,10 @@ async function moveTo(prefix: Buffer, group: number, flags: WaitFlags, terminal:
 export async function moveCommand(
   prefix: string,
   group: number | undefined,
-  flags: WaitFlags & { readonly unpin?: boolean; readonly cancel?: boolean },
+  flags: WaitFlags & EmptyPrefixFlags & { readonly unpin?: boolean; readonly cancel?: boolean },
   terminal: Terminal,
 ): Promise<ExitCode> {
+  checkPrefix(prefix, flags);
   const { unpin = false, cancel = false } = flags;
   if ((group !== undefined) === (unpin || cancel))
     throw wrongUsage('specify one of a group, --unpin and --cancel');
@@ -135,7 +138,12 @@ export async function moveCommand(
   return printResult(terminal, flags, { prefix, group: group ?? null }, `${keys} ${outcome}\n`);
 }
 
-export async function gatherCommand(text: string, flags: ClientFlags, terminal: Terminal): Promise<ExitCode> {
+export async function gatherCommand(
+  text: string,
+  flags: ClientFlags & EmptyPrefixFlags,
+  terminal: Terminal,
+): Promise<ExitCode> {
+  checkPrefix(text, flags);
   const prefix = Buffer.from(text);
   // Without the rule, the second call fails, and nothing may have moved.
   if ((await queryMap(flags, terminal)).rules.some((rule) => rule.prefix.equals(prefix)))
