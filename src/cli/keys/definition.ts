@@ -27,7 +27,11 @@ export const keyDefinitions = (): CommandDefinition[] => [
     arguments: [key, value],
     options: [
       ...clientOptions(),
-      valueOption('--lease <id>', 'delete the key when this lease expires or is revoked', parseLease),
+      valueOption(
+        '--lease <id>',
+        'delete the key when this lease ends; 0 for never (default: the key keeps its lease)',
+        parseLease,
+      ),
     ],
     example: 'synod put greeting hello',
     load: async () => (await commands()).writeCommand('put'),
