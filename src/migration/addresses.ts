@@ -1,14 +1,6 @@
-import type { CallCode } from '../rpc/call-error.js';
 import type { Clusters } from './copy.js';
-import { MigrationError, Refusal, type Endpoints } from './endpoints.js';
+import { isLoginRefusal, MigrationError, Refusal, type Endpoints } from './endpoints.js';
 import { clustersAt, respondingClusters } from './reads.js';
-
-/** etcd rejects a password with the last one. */
-const loginCodes: readonly (CallCode | undefined)[] = [
-  'UNAUTHENTICATED',
-  'PERMISSION_DENIED',
-  'INVALID_ARGUMENT',
-];
 
 /** What one address has responded. */
 interface Identity {
@@ -24,7 +16,7 @@ async function identify(member: Endpoints): Promise<Identity> {
     return { name, clusterId };
   } catch (error) {
     if (!(error instanceof MigrationError)) throw error;
-    return loginCodes.includes(error.code) ? { name, rejection: error.message } : { name };
+    return isLoginRefusal(error) ? { name, rejection: error.message } : { name };
   }
 }
 

@@ -9,18 +9,27 @@ import { dirname } from 'node:path';
 import { MaintenanceService } from '../../gen/etcdserverpb/rpc.js';
 import type { ApplyResponse } from '../../gen/synod/admin/v1/admin.js';
 import type { Auth } from '../state/auth/auth.js';
-import { holdsLeases } from '../state/import/changeover.js';
+import { hasChangedOver, holdsLeases } from '../state/import/changeover.js';
 import type { FreezeAction } from '../state/import/steps.js';
 import { checkOneSynod } from './addresses.js';
 import { clearAlarm, foreignAlarm, hasAlarm, rejectsWrites } from './alarm.js';
 import { savedSnapshot, saveSnapshot, trySnapshot, type SnapshotContents } from './back-snapshot.js';
 import { compareKeys } from './compare.js';
 import { importStateOf, sendStep, type Clusters } from './copy.js';
-import { MigrationError, Mismatch, poll, Refusal, withOwnSignal, type Endpoints } from './endpoints.js';
+import {
+  isLoginRefusal,
+  MigrationError,
+  Mismatch,
+  poll,
+  Refusal,
+  withOwnSignal,
+  type Endpoints,
+} from './endpoints.js';
 import { LeaseKeeper } from './leases.js';
 import { loginObstacle, type Login } from './login.js';
 import { clusterIdOf, leaseIdsOf, overdueLeases, revisionOf } from './reads.js';
 import type { Rehearsal } from './rehearsal.js';
+import { relayProblem } from './relays.js';
 import {
   authDifference,
   checkOneCluster,
@@ -56,6 +65,9 @@ export interface Returned {
 
 const etcdResponds = 'a server responds at --to; stop it first';
 
+const unknownRoutes =
+  'before state version 18, Synod does not know where its relays lead; upgrade all replicas of Synod, or give --accept-loss to return without that check';
+
 const choices =
   'To keep etcd as it is, run the command with --snapshot and --accept-loss, which hands over without equal stores. To discard its changes, stop etcd, and either restore it again or run --abort --accept-loss';
 
@@ -64,8 +76,6 @@ class Divergence extends Refusal {}
 
 const recordedLossCharacters = 2000;
 
-/** etcd rejects a password with the last one. No wait would change these. */
-const loginCodes: readonly unknown[] = ['UNAUTHENTICATED', 'PERMISSION_DENIED', 'INVALID_ARGUMENT'];
 const defaultQuotaBytes = 2 * 2 ** 30;
 
 function obstaclesOf(state: ApplyResponse): string[] {
@@ -145,6 +155,8 @@ export class Return {
       const keys = await this.#compareOrAccept(members, alarmId, saved);
       const revision = await revisionOf(etcd);
       const successorClusterId = await clusterIdOf(etcd);
+      const [wrongRelay] = await this.#relayObstacles(await this.#state(), successorClusterId);
+      if (wrongRelay !== undefined) throw new MigrationError(wrongRelay);
       await this.#send(0, { kind: 'hand-over', alarmId, successorClusterId });
       await this.#release(alarmId, successorClusterId, keys === undefined ? undefined : saved.auth);
       if (keys === undefined) return { revision };
@@ -220,7 +232,26 @@ export class Return {
     if (path !== undefined && existsSync(path)) obstacles.push(`${path} already exists; choose another name`);
     const sightings = await Promise.all(this.options.servers.named.map((server) => look(server)));
     if (sightings.some(({ kind }) => kind !== 'absent')) obstacles.push(etcdResponds);
-    return obstacles;
+    return [...obstacles, ...(await this.#relayObstacles(state, undefined))];
+  }
+
+  /**
+   * After the handover, each relay leads its clients to its target again.
+   * @param clusterId of the restored etcd; undefined before it has started
+   */
+  async #relayObstacles(state: ApplyResponse, clusterId: string | undefined): Promise<string[]> {
+    const { servers, acceptsLoss } = this.options;
+    // Only the relays of a cluster that a move has opened have clients.
+    if (!state.keepsRoutes) return hasChangedOver(state) && !acceptsLoss ? [unknownRoutes] : [];
+    const target = { flag: '--to', clusterId, members: servers.named } as const;
+    const problems = await Promise.all(
+      state.relayRoutes.map((route) => relayProblem(servers, target, route)),
+    );
+    return problems.flatMap((problem) => {
+      if (problem === undefined) return [];
+      if (problem.isCertain) return problem.text;
+      return acceptsLoss ? [] : `${problem.text}, or give --accept-loss to return without that check`;
+    });
   }
 
   async #accessObstacle(state: ApplyResponse, auth: Auth): Promise<string | undefined> {
@@ -322,7 +353,7 @@ export class Return {
             throw new MigrationError(`${member.name} was not restored from this snapshot`);
       } catch (error) {
         if (!(error instanceof MigrationError)) throw error;
-        if (!(error instanceof Refusal) && !loginCodes.includes(error.code)) throw error;
+        if (!(error instanceof Refusal) && !isLoginRefusal(error)) throw error;
         refusal = error;
       }
       return true;

@@ -8,8 +8,9 @@ import type { MigrationOptions } from './copy.js';
 import { loginObstacle, type Login } from './login.js';
 import { findMembers, type FoundMember } from './members.js';
 import { otherSource } from './target.js';
-import { look, serversAt, type EtcdServers } from './server.js';
-import { dropsAuthChecks, isAuthEnabled, isNearQuota, quotaBytesOf, yieldsToNoSpace } from './weak-fences.js';
+import { relayProblem, type RelayTarget } from './relays.js';
+import type { EtcdServers } from './server.js';
+import { dropsAuthChecks, isAuthEnabled, isNearQuota, metricOf, yieldsToNoSpace } from './weak-fences.js';
 
 export interface FenceOptions extends MigrationOptions {
   readonly servers: EtcdServers;
@@ -81,37 +82,15 @@ async function relayedSource(
   return address && `${formatAddress(address)} is a relay of Synod; give etcd's own addresses in --from`;
 }
 
-async function clusterBehind(servers: EtcdServers, { urls }: RelayRoute): Promise<string | undefined> {
-  const sightings = await Promise.all(serversAt(servers, urls).map((server) => look(server)));
-  return sightings.find((seen) => seen.kind === 'responds')?.clusterId;
-}
-
-/** The clients of a relay to another etcd would find none of their keys after the changeover. */
 async function checkRelay(
   findings: Findings,
   options: FenceOptions,
-  source: { readonly clusterId: string; readonly members: readonly FoundMember[] },
+  target: RelayTarget,
   route: RelayRoute,
 ): Promise<void> {
-  const relay = `the relay of replica ${route.replicaId} leads to ${route.target}`;
-  const clusterId = await clusterBehind(options.servers, route);
-  if (clusterId === source.clusterId) return;
-  if (clusterId !== undefined) {
-    findings.obstacles.push(`${relay}, which is not the cluster in --from; correct --relay-to or --from`);
-    return;
-  }
-  // The target can be a member that is down.
-  const known = source.members.map(({ server }) => formatAddress(server.address));
-  const meant = [
-    route.target,
-    ...serversAt(options.servers, route.urls).map(({ address }) => formatAddress(address)),
-  ];
-  if (meant.some((address) => known.includes(address))) return;
-  addUnchecked(
-    findings,
-    options,
-    `${relay}, but no etcd responds at ${route.urls.join(' or ')}; correct --relay-to`,
-  );
+  const problem = await relayProblem(options.servers, target, route);
+  if (problem?.isCertain === true) findings.obstacles.push(problem.text);
+  else if (problem !== undefined) addUnchecked(findings, options, problem.text);
 }
 
 async function checkQuota(
@@ -122,7 +101,7 @@ async function checkQuota(
   if (response === undefined || !yieldsToNoSpace(response.status)) return;
   const { version, dbSize } = response.status;
   const risk = `in etcd ${version} the alarm NOSPACE ends the fence`;
-  const quotaBytes = await quotaBytesOf(server);
+  const quotaBytes = await metricOf(server, 'etcd_server_quota_backend_bytes');
   if (quotaBytes === undefined)
     addUnchecked(
       findings,
@@ -182,11 +161,10 @@ export async function checkSource(
         options,
         `replica ${id} has not recorded where its relay leads; restart it with its relay`,
       );
+  const target = { flag: '--from', clusterId, members: members.map(({ server }) => server) } as const;
   await Promise.all([
     ...members.map((member) => checkQuota(findings, options, member)),
-    ...(state?.relayRoutes ?? []).map((route) =>
-      checkRelay(findings, options, { clusterId, members }, route),
-    ),
+    ...(state?.relayRoutes ?? []).map((route) => checkRelay(findings, options, target, route)),
   ]);
   return { ...findings, members };
 }

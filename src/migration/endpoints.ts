@@ -27,6 +27,13 @@ export class OtherMove extends Refusal {}
 /** The copy is not what its source has. */
 export class Mismatch extends MigrationError {}
 
+/** etcd rejects a password with the last one. */
+const loginCodes: readonly unknown[] = ['UNAUTHENTICATED', 'PERMISSION_DENIED', 'INVALID_ARGUMENT'];
+
+/** Whether a server has rejected the credentials of a call. No wait would change that. */
+export const isLoginRefusal = (error: unknown): error is MigrationError & { readonly code: CallCode } =>
+  error instanceof MigrationError && loginCodes.includes(error.code);
+
 const retryMs = 100;
 const passingCodes: readonly CallCode[] = ['UNAVAILABLE', 'DEADLINE_EXCEEDED', 'CANCELLED', 'INTERNAL'];
 
@@ -160,6 +167,7 @@ export async function poll(
   check: () => Promise<boolean>,
   onNote: (text: string) => void,
   signal: AbortSignal,
+  intervalMs = pollMs,
 ): Promise<void> {
   let failure: string | undefined;
   for (;;) {
@@ -171,6 +179,6 @@ export async function poll(
       if (failure !== (error.code ?? error.message)) onNote(error.message);
       failure = error.code ?? error.message;
     }
-    await sleep(pollMs, undefined, { signal });
+    await sleep(intervalMs, undefined, { signal });
   }
 }

@@ -14,9 +14,12 @@ import { poll } from './endpoints.js';
 import { clusterIdOf, headerOf } from './reads.js';
 import { isOfCluster, look, serversAt, type EtcdServer, type Sighting } from './server.js';
 import { watchFrom } from './source.js';
+import { mergedLoss, type UserWatch } from './user-watch.js';
 import { yieldsToNoSpace } from './weak-fences.js';
 
 const lookLimitMs = 2000;
+/** A change of users is missed if etcd stops within this time after it. */
+const userPollMs = 100;
 /** For longer than this, a majority of etcd must not run unseen. It exceeds the two limits of a look at a machine that is switched off. */
 const blindLimitMs = 10_000;
 
@@ -27,8 +30,6 @@ export const lostRevisions = ({ revision }: Changeover, sourceRevision: number):
     : undefined;
 
 export class FenceWatch {
-  /** Describes the worst lapse that this watch has seen. */
-  loss: string | undefined;
   /** The fence had lapsed before this watch began. etcd may be in service again, so it is left alone. */
   isGivenUp = false;
   /** Whether etcd has been in view since this watch last checked its fence. */
@@ -36,6 +37,8 @@ export class FenceWatch {
   readonly #members: readonly EtcdServer[];
   readonly #servers: readonly EtcdServer[];
   readonly #sightings = new Map<EtcdServer, Sighting>();
+  /** Describes the worst lapse that this watch has seen. */
+  #lapse: string | undefined;
   #highestRevision = 0;
   #hasSeenFence: boolean;
   /** By the wall clock, which also advances while this machine sleeps. */
@@ -46,6 +49,7 @@ export class FenceWatch {
   constructor(
     private readonly options: FenceOptions,
     private readonly changeover: Changeover,
+    private readonly users: UserWatch,
     hasFenced: boolean,
   ) {
     this.#hasSeenFence = hasFenced;
@@ -53,6 +57,11 @@ export class FenceWatch {
     const recorded = serversAt(options.servers, changeover.sourceUrls);
     this.#members = recorded.length > 0 ? recorded : named;
     this.#servers = [...new Set([...recorded, ...named])];
+  }
+
+  /** Describes what Synod may lack; undefined if this watch has seen nothing. */
+  get loss(): string | undefined {
+    return mergedLoss(this.#lapse, this.users.loss);
   }
 
   /** Whether all members have stopped; undefined if they have, but not in view of this watch. */
@@ -69,16 +78,18 @@ export class FenceWatch {
     const forever = (
       check: () => Promise<void>,
       onFailure: (text: string) => void = () => undefined,
-    ): Promise<void> => poll(() => check().then(() => false), onFailure, etcd.signal);
+      intervalMs?: number,
+    ): Promise<void> => poll(() => check().then(() => false), onFailure, etcd.signal, intervalMs);
     const watchServer = async (server: EtcdServer): Promise<void> => {
       await this.#look(server);
       await Promise.all([
         forever(() => this.#look(server)),
         forever(() => this.#checkFence(server), onNote),
         forever(() => this.#awaitWrite(server)),
+        forever(() => this.#checkUsers(server), undefined, userPollMs),
       ]);
     };
-    await Promise.all(this.#servers.map(watchServer));
+    await Promise.all([...this.#servers.map(watchServer), forever(() => this.users.describe())]);
   }
 
   #isSource(server: EtcdServer): boolean {
@@ -96,6 +107,7 @@ export class FenceWatch {
     const seen = await look(server, Math.min(etcd.timeoutMs, lookLimitMs));
     const wasStopped = this.isStopped;
     this.#sightings.set(server, seen);
+    if (this.#hasLeft(server)) this.users.forget(server);
     const responds = isOfCluster(seen, this.changeover.sourceClusterId);
     if (responds) this.#noteRevision(seen.revision);
     if (Date.now() - this.#inViewMs > blindLimitMs) this.isUnbroken = false;
@@ -117,8 +129,14 @@ export class FenceWatch {
     if (String(clusterId) !== sourceClusterId) return;
     this.#noteRevision(Number(revision));
     this.#hasSeenFence = true;
+    await this.users.check(server);
     this.isUnbroken = true;
     this.#inViewMs = Date.now();
+  }
+
+  /** A member that has begun to reject the login no longer counts as the source. */
+  async #checkUsers(server: EtcdServer): Promise<void> {
+    if (this.#isSource(server) || this.users.isAdmittedAt(server)) await this.users.check(server);
   }
 
   /** A repair opens the fence for a moment, which the check of another member must not take for a new lapse. */
@@ -130,7 +148,7 @@ export class FenceWatch {
     try {
       const lapse = await lapseOf(calls, alarmId, isWeak);
       if (lapse === undefined || (await clusterIdOf(calls)) !== sourceClusterId) return;
-      this.loss ??= `${lapse}, so etcd may have accepted writes that Synod lacks`;
+      this.#lapse ??= `${lapse}, so etcd may have accepted writes that Synod lacks`;
       this.isGivenUp = !this.#hasSeenFence && !acceptsLoss;
       if (this.isGivenUp) return;
       // Raising an alarm that is listed has no effect.
@@ -166,6 +184,6 @@ export class FenceWatch {
 
   #noteRevision(revision: number): void {
     this.#highestRevision = Math.max(this.#highestRevision, revision);
-    this.loss = lostRevisions(this.changeover, this.#highestRevision) ?? this.loss;
+    this.#lapse = lostRevisions(this.changeover, this.#highestRevision) ?? this.#lapse;
   }
 }

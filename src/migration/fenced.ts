@@ -81,10 +81,7 @@ export class FencedMigration {
     if (changeover === undefined) throw new MigrationError('Synod has no record of the fence');
     if (changeover.phase === ChangeoverPhase.HOLDING) {
       this.standing = 'holding';
-      await watchUntilConfirmed(this.options, changeover, {
-        hasFenced: moved !== undefined,
-        onConfirmed: () => (this.standing = 'confirmed'),
-      });
+      await watchUntilConfirmed(this.options, changeover, moved?.auth, () => (this.standing = 'confirmed'));
     } else {
       await this.#checkNoOtherSource(changeover);
       this.standing = 'confirmed';
@@ -133,7 +130,7 @@ export class FencedMigration {
   async #move(
     found: ApplyResponse,
     checkNewAttempt: () => void,
-  ): Promise<{ result: Migrated; changeover: Changeover | undefined }> {
+  ): Promise<{ result: Migrated; auth: Auth; changeover: Changeover | undefined }> {
     const { etcd, synod } = this.options;
     if (!found.canFence) throw new MigrationError(cannotFence);
     const { state, wasFenced } = await this.#endEarlierAttempt(found);
@@ -173,6 +170,7 @@ export class FencedMigration {
     const users = auth.users.size;
     const changeoverMs = Math.round(performance.now() - startMs);
     return {
+      auth,
       changeover,
       result: { revision: copy.revision, keys, leases: copy.leases.grantedSeconds.size, users, changeoverMs },
     };

@@ -1,10 +1,13 @@
 // The time between the opening of Synod and the operator's confirmation that etcd is stopped.
 
 import { setTimeout as sleep } from 'node:timers/promises';
+import { AuthService } from '../../gen/etcdserverpb/rpc.js';
 import type { ApplyResponse } from '../../gen/synod/admin/v1/admin.js';
+import type { Auth } from '../state/auth/auth.js';
 import {
   ChangeoverPhase,
   possibleLoss,
+  type AuthStamp,
   type Changeover,
   type FenceObservation,
 } from '../state/import/changeover.js';
@@ -13,6 +16,7 @@ import { importStateOf, sendStep } from './copy.js';
 import { MigrationError, OtherMove, poll } from './endpoints.js';
 import { FenceWatch, lostRevisions } from './fence-watch.js';
 import { isOfCluster, look, serversAt } from './server.js';
+import { mergedLoss, UserWatch } from './user-watch.js';
 
 const wrongConfirmation =
   'etcd still responds after the confirmation, so a lock can get two holders; stop all of its members now';
@@ -40,12 +44,12 @@ async function record(
   seen: FenceObservation,
 ): Promise<Changeover> {
   const known = changeoverOf(state);
-  const loss = seen.loss ?? known.loss;
+  const loss = mergedLoss(known.loss, seen.loss);
   const isHolding = known.phase === ChangeoverPhase.HOLDING;
   const isSourceStopped = (isHolding ? seen.isSourceStopped : undefined) ?? known.isSourceStopped;
   if (loss === known.loss && isSourceStopped === known.isSourceStopped) return known;
   if (!state.canWatch) return { ...known, loss };
-  return changeoverOf(await sendStep(options, 0, { kind: 'observe', ...seen }));
+  return changeoverOf(await sendStep(options, 0, { kind: 'observe', ...seen, loss: seen.loss && loss }));
 }
 
 /** Waits briefly for the first check, because the operator may stop etcd as soon as the command says so. */
@@ -64,14 +68,32 @@ async function announce(
   if (opened.loss !== undefined) onNote(`warning: ${opened.loss}`);
 }
 
-/** Keeps etcd fenced until the hold has ended. @throws MigrationError unless the guarantees of the move have held */
+/** Before state version 18, a change of Synod's own users before this command counts as one in etcd. */
+async function usersAtOpening(
+  { synod }: FenceOptions,
+  { sourceAuth }: Changeover,
+  copied: Auth | undefined,
+): Promise<AuthStamp> {
+  const known = sourceAuth ?? copied;
+  if (known !== undefined) return known;
+  const { enabled, authRevision } = await synod.call(AuthService.authStatus, {});
+  return { isEnabled: enabled, revision: Number(authRevision) };
+}
+
+/**
+ * Keeps etcd fenced until the hold has ended.
+ * @param copied the users of etcd, if this process has fenced it
+ * @throws MigrationError unless the guarantees of the move have held
+ */
 export async function watchUntilConfirmed(
   options: FenceOptions,
   opened: Changeover,
-  { hasFenced, onConfirmed }: { readonly hasFenced: boolean; readonly onConfirmed: () => void },
+  copied: Auth | undefined,
+  onConfirmed: () => void,
 ): Promise<void> {
   const { synod, onNote } = options;
-  const watch = new FenceWatch(options, opened, hasFenced);
+  const users = new UserWatch(opened.sourceClusterId, await usersAtOpening(options, opened, copied), copied);
+  const watch = new FenceWatch(options, opened, users, copied !== undefined);
   let wasUnbroken = false;
   let recordedLoss = opened.loss;
   let warnedLoss = opened.loss;
@@ -191,7 +213,7 @@ export async function confirmStopped(options: FenceOptions, state: ApplyResponse
   const remedy =
     changeover.loss === undefined
       ? 'start etcd again, and stop it while `synod migrate --fence` runs. If you know that its alarm was never cleared, add --accept-loss instead'
-      : "copy what you need from etcd's data, and then add --accept-loss";
+      : "repeat in Synod what you need of etcd's changes, and then add --accept-loss";
   checkNoLoss(options, changeover, remedy);
   await sendStep(options, 0, { kind: 'confirm', acceptsLoss });
 }

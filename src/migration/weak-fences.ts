@@ -35,20 +35,21 @@ export async function isAuthEnabled(etcd: Endpoints): Promise<boolean> {
 /** etcd's metrics take about 200 kB. */
 const metricsLimitBytes = 8 * 2 ** 20;
 
-/** Before etcd 3.6, only the metrics have the quota. Returns undefined if the client port does not serve them, and 0 or less without a quota. */
-export async function quotaBytesOf(server: EtcdServer): Promise<number | undefined> {
+/** Before etcd 3.6, only the metrics have the quota, and in 3.4 the revision of the users. Returns undefined if the client port lacks it. */
+export async function metricOf(server: EtcdServer, name: string): Promise<number | undefined> {
   const { timeoutMs, signal } = server.calls;
   const metrics = await getPage(server, '/metrics', { bytes: metricsLimitBytes, timeoutMs, signal }).catch(
     () => '',
   );
   signal.throwIfAborted();
-  const quotaBytes = Number(/^etcd_server_quota_backend_bytes (\S+)$/m.exec(metrics)?.[1]);
-  return Number.isFinite(quotaBytes) ? quotaBytes : undefined;
+  const value = Number(new RegExp(`^${name} (\\S+)$`, 'm').exec(metrics)?.[1]);
+  return Number.isFinite(value) ? value : undefined;
 }
 
 /**
  * etcd raises NOSPACE for a request that would exceed the quota, also if it would reject that request. The margin has room for one of the
  * 2 MiB that it receives by default, and in a usual quota for the largest that `--max-request-bytes` may allow.
+ * @param quotaBytes 0 or less without a quota
  */
 export function isNearQuota(sizeBytes: number, quotaBytes: number): boolean {
   const marginBytes = Math.min(Math.max(quotaBytes / 10, 3 * 2 ** 20), 64 * 2 ** 20);

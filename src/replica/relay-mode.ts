@@ -6,11 +6,18 @@
 import type { CancelSignal } from '../runtime/cancellation.js';
 import type { Clock } from '../runtime/clock.js';
 import type { Logger } from '../runtime/logger.js';
-import { hasChangedOver, isFencing, type RelayRoute } from '../state/import/changeover.js';
+import { hasChangedOver, isFencing } from '../state/import/changeover.js';
 import type { ImportAction } from '../state/import/steps.js';
 import type { ServiceBackend } from './requests/service-backend.js';
 
 export type RelayMode = 'holding' | 'relaying' | 'serving';
+
+/** Where a relay leads. The URLs are those at which another machine can probably reach the relay itself, and its target. */
+export interface Route {
+  readonly target: string;
+  readonly listenUrls: readonly string[];
+  readonly targetUrls: readonly string[];
+}
 
 export interface RelayModeOptions {
   readonly replica: Pick<
@@ -19,8 +26,8 @@ export interface RelayModeOptions {
   >;
   /** Absent without a relay. An earlier process of the replica may have had one, so it must still state that none is open. */
   readonly relay: { setMode(mode: RelayMode): void } | undefined;
-  /** Lets `synod migrate` check that the relay leads to its source. */
-  readonly route?: Omit<RelayRoute, 'replicaId'> | undefined;
+  /** Lets `synod migrate` and `synod migrate-back` check that the relay leads to their etcd. */
+  readonly route?: Route | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly closing: CancelSignal;
@@ -47,7 +54,7 @@ export class RelayKeeper {
     const { relay, closing } = this.options;
     if (closing.aborted) return;
     relay?.setMode(this.#mode());
-    const action = this.#isProposing ? undefined : this.#dueAction();
+    const action = this.#isProposing ? undefined : (this.#dueAction() ?? this.#dueRoute());
     if (action !== undefined) void this.#propose(action);
   };
 
@@ -77,10 +84,26 @@ export class RelayKeeper {
       return undefined;
     const { hasChangeovers, watchesFences } = replica.view();
     const opening = { kind: 'open-relay', replicaId: replica.identity.replica } as const;
-    const routed = route !== undefined && watchesFences ? { ...opening, route } : undefined;
+    const routed =
+      route !== undefined && watchesFences
+        ? { ...opening, route: { target: route.target, urls: [...route.listenUrls, ...route.targetUrls] } }
+        : undefined;
     // After a rolling upgrade, the relay has opened at a state version that could not record its route.
     if (routed !== undefined && !this.#hasSentRoute) return routed;
     return (this.#isCurrent && this.#isListed) || !hasChangeovers ? undefined : (routed ?? opening);
+  }
+
+  /** Keeps the record of the target current once the import is over, because the flags can change at any restart. */
+  #dueRoute(): ImportAction | undefined {
+    const { replica, route: whole } = this.options;
+    const { relays, isImporting } = replica.administration;
+    if (isImporting || (whole ?? relays) === undefined || !replica.view().keepsRoutes) return undefined;
+    const replicaId = replica.identity.replica;
+    // The relay's own address now leads to Synod.
+    const route = whole && { target: whole.target, urls: [...whole.targetUrls] };
+    const recorded = relays?.routes.find((one) => one.replicaId === replicaId);
+    const isRecorded = recorded?.target === route?.target && recorded?.urls.join() === route?.urls.join();
+    return isRecorded ? undefined : { kind: 'route-relay', replicaId, route };
   }
 
   async #propose(action: ImportAction): Promise<void> {
@@ -100,7 +123,7 @@ export class RelayKeeper {
         );
       }
     } catch {
-      // Both steps are safe to repeat.
+      // All steps are safe to repeat.
       await clock.sleep(retryMs, closing);
     }
     this.#isProposing = false;

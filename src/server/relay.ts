@@ -1,13 +1,12 @@
 import { BlockList, connect, isIPv6, type Socket } from 'node:net';
 import { pipeline } from 'node:stream';
 import { descriptorLimit } from '../nodejs/descriptors.js';
-import type { RelayMode } from '../replica/relay-mode.js';
+import type { RelayMode, Route } from '../replica/relay-mode.js';
 import { formatAddress, isLoopback, isWildcard, type Address } from '../rpc/address.js';
 import { answerProbe } from '../rpc/relay-probe.js';
 import type { Gate } from '../rpc/server.js';
 import { errorMessage } from '../runtime/errors.js';
 import type { Logger } from '../runtime/logger.js';
-import type { RelayRoute } from '../state/import/changeover.js';
 
 export interface RelayConfig {
   readonly listen: Address;
@@ -17,18 +16,15 @@ export interface RelayConfig {
 }
 
 /** An address that names only this machine gets the host at which the peers reach it. */
-export function routeOf(
-  { listen, hasTls, target }: RelayConfig,
-  peer: Address,
-): Omit<RelayRoute, 'replicaId'> {
-  const urls = [listen, target].flatMap((address) => {
+export function routeOf({ listen, hasTls, target }: RelayConfig, peer: Address): Route {
+  const urlsOf = (address: Address): string[] => {
     if (address.kind !== 'tcp') return [];
     const isLocal = isLoopback(address) || isWildcard(address);
     const keepsHost = !isLocal || peer.kind !== 'tcp' || (isLoopback(peer) && !isWildcard(address));
     const reachable = keepsHost ? address : { ...address, host: peer.host };
-    return `${hasTls ? 'https' : 'http'}://${formatAddress(reachable)}`;
-  });
-  return { target: formatAddress(target), urls };
+    return [`${hasTls ? 'https' : 'http'}://${formatAddress(reachable)}`];
+  };
+  return { target: formatAddress(target), listenUrls: urlsOf(listen), targetUrls: urlsOf(target) };
 }
 
 /** gRPC gives up a connection after this time, and a socket that is not read yet does not report that. */

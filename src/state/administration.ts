@@ -31,7 +31,7 @@ export interface Administration {
   readonly changeover?: Changeover | undefined;
   /** Absent unless an unfinished import was claimed. */
   readonly source?: ImportSource | undefined;
-  /** Absent unless a relay has opened for an unfinished import. */
+  /** Absent unless a relay has opened for an unfinished import, or has recorded its route after one. */
   readonly relays?: Relays | undefined;
   /** Absent unless the store is closed for a return to etcd; see freeze.ts. */
   readonly freeze?: Freeze | undefined;

@@ -81,6 +81,10 @@ export interface StateVersion {
   readonly recordsProtection: boolean;
   /** An id can be reserved at the address of a member, so that its replacement can start on the same machine. */
   readonly reservesSharedAddresses: boolean;
+  /** A changeover records the revision of etcd's users, so that any command notices their change during the hold. */
+  readonly watchesUsers: boolean;
+  /** Each replica keeps the target of its relay in the state, for the way back to etcd. */
+  readonly keepsRoutes: boolean;
   /** A replica writes the snapshot format of the active version, so that replicas that are not upgraded yet can read it. */
   readonly snapshotFormat: number;
   /** Length of the digest. A version can only append fields; see `digestOf`. */
@@ -130,6 +134,8 @@ const initial: StateVersion = {
   rewritesClaims: false,
   namesAuthors: false,
   recordsProtection: false,
+  watchesUsers: false,
+  keepsRoutes: false,
   reservesSharedAddresses: false,
   snapshotFormat: 1,
   digestBytes: 48,
@@ -246,6 +252,8 @@ const withProtection: StateVersion = {
   ...withWatchedFences,
   number: 18,
   recordsProtection: true,
+  watchesUsers: true,
+  keepsRoutes: true,
   reservesSharedAddresses: true,
 };
 

@@ -5,13 +5,14 @@ import { silentLogger } from '../../src/runtime/logger.js';
 import { seed } from '../support/run-settings.js';
 import { SimulatedCluster } from '../support/simulated-cluster.js';
 
+const route = { target: 'etcd:2379', listenUrls: ['http://synod:3479'], targetUrls: ['http://etcd:2379'] };
+
 describe('The keeper of a relay', () => {
   it('records the route of a relay that has opened before state version 17', async () => {
     const cluster = await SimulatedCluster.start({ engine: 'omnipaxos', seed });
     const replica = cluster.replica(1);
     const view = replica.view.bind(replica);
     replica.view = () => Object.defineProperty(view(), 'watchesFences', { value: false });
-    const route = { target: 'etcd:2379', urls: ['http://etcd:2379'] };
     const relay = { setMode: () => undefined };
     new RelayKeeper({
       replica,
@@ -26,6 +27,8 @@ describe('The keeper of a relay', () => {
     replica.view = view;
     replica.stateChanged.emit();
     await cluster.pass(1000);
-    expect(replica.administration.relays?.routes).to.deep.equal([{ replicaId: 1, ...route }]);
+    expect(replica.administration.relays?.routes).to.deep.equal([
+      { replicaId: 1, target: route.target, urls: ['http://synod:3479', 'http://etcd:2379'] },
+    ]);
   });
 });

@@ -7,9 +7,11 @@ import { silentLogger } from '../../src/runtime/logger.js';
 import { Relay, routeOf } from '../../src/server/relay.js';
 
 describe('the route of a relay', () => {
-  const urlsOf = (listen: string, target: string, peer: string) =>
-    routeOf({ listen: parseAddress(listen), hasTls: true, target: parseAddress(target) }, parseAddress(peer))
-      .urls;
+  function urlsOf(listen: string, target: string, peer: string): string[] {
+    const relay = { listen: parseAddress(listen), hasTls: true, target: parseAddress(target) };
+    const { listenUrls, targetUrls } = routeOf(relay, parseAddress(peer));
+    return [...listenUrls, ...targetUrls];
+  }
 
   it('names the host of its replica in place of addresses that another machine cannot use', () => {
     expect(urlsOf('0.0.0.0:3479', '127.0.0.1:2379', 'db1:3380')).to.deep.equal([

@@ -24,7 +24,8 @@ const rejected = (message: string): CallError =>
 /** Returns the step as it enters the log. @throws CallError */
 function admitted(step: ImportStep, call: Call): ImportStep {
   const { action } = step;
-  const isOfRelay = action.kind === 'open-relay' || action.kind === 'close-relay';
+  const isOfRelay =
+    action.kind === 'open-relay' || action.kind === 'close-relay' || action.kind === 'route-relay';
   const invalid = isOfRelay ? 'only a replica can report on its relay' : importStepProblem(step);
   if (invalid !== undefined) throw invalidArgument('BAD_REQUEST', invalid);
   const isTrusted = call.access?.file !== undefined;
@@ -44,7 +45,9 @@ function lacksFence({ action }: ImportStep, replica: ServiceBackend): boolean {
 function stateOf(replica: ServiceBackend, call: Call): ApplyResponse {
   const view = replica.view();
   const { administration } = view;
-  const relays = openRelays(administration, replica.membership ?? { replicas: [] });
+  const membership = replica.membership ?? { replicas: [] };
+  const relays = openRelays(administration, membership);
+  const routed = administration.isImporting ? relays : membership.replicas.map(({ id }): number => id);
   const peers = relays.length === 0 ? [] : replica.status().peers;
   return {
     lastStep: administration.importStep,
@@ -61,7 +64,8 @@ function stateOf(replica: ServiceBackend, call: Call): ApplyResponse {
     hasAccessFile: call.access?.file !== undefined,
     quotaCount: administration.quotas?.entries.length ?? 0,
     canWatch: view.watchesFences,
-    relayRoutes: (administration.relays?.routes ?? []).filter(({ replicaId }) => relays.includes(replicaId)),
+    relayRoutes: (administration.relays?.routes ?? []).filter(({ replicaId }) => routed.includes(replicaId)),
+    keepsRoutes: view.keepsRoutes,
   };
 }
 

@@ -70,7 +70,7 @@ export const migrateBackDefinition = (): CommandDefinition => ({
     ...etcdOptions('to'),
     fileOption('--snapshot', 'where to save the snapshot from which you restore etcd'),
     new Option('--abort', 'open Synod again; refused after the handover').conflicts('dryRun'),
-    new Option('--accept-loss', 'hand over or abort although the restored etcd was changed'),
+    new Option('--accept-loss', 'go on although the restored etcd was changed, or a relay cannot be checked'),
     new Option('--dry-run', 'report size, time and what cannot return, and change nothing'),
     ...synodOptions(),
   ],

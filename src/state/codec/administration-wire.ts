@@ -140,6 +140,11 @@ function actionToWire(action: ImportAction): wire.ImportStep['action'] {
     case 'open-relay':
       if (action.route === undefined) return { $case: 'openRelay', value: action.replicaId };
       return { $case: 'openRoutedRelay', value: { ...action.route, replicaId: action.replicaId } };
+    case 'route-relay':
+      return {
+        $case: 'routeRelay',
+        value: { target: '', urls: [], ...action.route, replicaId: action.replicaId },
+      };
     case 'close-relay':
       return { $case: 'closeRelay', value: action };
     case 'freeze':
@@ -185,6 +190,10 @@ function actionFromWire(action: wire.ImportStep['action']): ImportAction {
     case 'openRoutedRelay': {
       const { replicaId, ...route } = action.value;
       return { kind: 'open-relay', replicaId, route };
+    }
+    case 'routeRelay': {
+      const { replicaId, ...route } = action.value;
+      return { kind: 'route-relay', replicaId, route: route.target === '' ? undefined : route };
     }
     case 'closeRelay':
       return { ...action.value, kind: 'close-relay' };

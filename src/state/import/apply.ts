@@ -5,7 +5,7 @@ import type { StateVersion } from '../versions.js';
 import { beginProblem, claim, takenOver, withReport } from './claim.js';
 import { compactCopy, emptied, importChanges, importLease, type ImportTarget } from './copy.js';
 import { applyFreezeStep } from './freeze.js';
-import { abort, closeRelay, confirm, fence, finish, observe, openRelay } from './opening.js';
+import { abort, closeRelay, confirm, fence, finish, observe, openRelay, routeRelay } from './opening.js';
 
 /** The other parts of the state on which a step depends. */
 interface Rules {
@@ -28,6 +28,7 @@ export function applyImportStep(target: ImportTarget, step: ImportStep, rules: R
     action.kind === 'observe-restored'
   )
     return applyFreezeStep(target, step, action);
+  if (action.kind === 'route-relay') return routeRelay(target, action, rules.membership);
   if (target.administration.freeze !== undefined) return 'the cluster is frozen';
   if (action.kind === 'abort') return abort(target, action.alarmId);
   if (action.kind === 'confirm') return confirm(target, action.acceptsLoss === true);
@@ -74,6 +75,6 @@ function applyNumbered(target: ImportTarget, action: NumberedAction, rules: Rule
     case 'fence':
       return fence(target, action, version);
     case 'finish':
-      return finish(target, action.auth, membership);
+      return finish(target, action.auth, membership, version);
   }
 }

@@ -12,7 +12,8 @@
  * each such replica has stated that its relay is closed.
  *
  * The alarm can be cleared behind the command's back. The command therefore watches etcd until it has stopped, and records what it has
- * seen. A confirmation is refused after a lapse of the fence, or without such a record, unless it accepts the loss.
+ * seen. A confirmation is refused after a lapse of the fence, or without such a record, unless it accepts the loss. The alarm does not stop
+ * changes of users either, so the record has their revision at the opening, with which each command compares etcd's.
  */
 
 import { ChangeoverPhase, type Changeover, type Relays } from '../../../gen/synod/admin/v1/admin.js';
@@ -21,6 +22,7 @@ import type { Lease } from '../mvcc/leases.js';
 
 export { ChangeoverPhase, type Changeover, type Relays };
 export type {
+  AuthStamp,
   FenceObservation,
   Freeze,
   ImportClaim,

@@ -40,6 +40,7 @@ export function finish(
   { administration, store }: ImportTarget,
   imported: Auth,
   membership: Membership,
+  version: StateVersion,
 ): ImportTarget | string {
   if (administration.pending.length > 0 || store.revision < store.compactRevision)
     return 'the last revision is incomplete';
@@ -58,6 +59,7 @@ export function finish(
     phase: ChangeoverPhase.HOLDING,
     revision: store.revision,
     lastRenewal: store.leases.lastRenewal,
+    ...(version.watchesUsers && { sourceAuth: { isEnabled: auth.isEnabled, revision: auth.revision } }),
   };
   return { store, administration: { ...opened, changeover: holding } };
 }
@@ -123,6 +125,21 @@ export function openRelay(
     store,
     administration: { ...administration, relays: { replicaIds: [...others, replicaId], routes } },
   };
+}
+
+/** During an import, only `openRelay` records routes. Those of former members end here. */
+export function routeRelay(
+  target: ImportTarget,
+  { replicaId, route }: Extract<ImportAction, { kind: 'route-relay' }>,
+  { replicas }: Membership,
+): ImportTarget {
+  const { administration, store } = target;
+  if (administration.isImporting) return target;
+  const routes = (administration.relays?.routes ?? []).filter(
+    (other) => other.replicaId !== replicaId && replicas.some(({ id }) => id === other.replicaId),
+  );
+  if (route !== undefined) routes.push({ ...route, replicaId });
+  return { store, administration: { ...administration, relays: { replicaIds: [], routes } } };
 }
 
 /** The statement holds for one fence, because the relay opens again after an abort. */

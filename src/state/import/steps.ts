@@ -49,6 +49,12 @@ export type ImportAction =
       readonly route?: Omit<RelayRoute, 'replicaId'>;
     }
   | { readonly kind: 'close-relay'; readonly replicaId: number; readonly alarmId: string }
+  /** Records where the relay of an open or frozen store would lead, or that the replica has none. */
+  | {
+      readonly kind: 'route-relay';
+      readonly replicaId: number;
+      readonly route: Omit<RelayRoute, 'replicaId'> | undefined;
+    }
   | FreezeAction;
 
 /** See freeze.ts. */
@@ -61,10 +67,11 @@ export type FreezeAction =
 /** Whether a state version has this step. */
 export function isStepOf(
   { action }: ImportStep,
-  version: Pick<StateVersion, 'hasChangeovers' | 'watchesFences'>,
+  version: Pick<StateVersion, 'hasChangeovers' | 'watchesFences' | 'keepsRoutes'>,
 ): boolean {
   const { kind } = action;
   if (kind === 'begin' || kind === 'changes' || kind === 'leases' || kind === 'finish') return true;
+  if (kind === 'route-relay') return version.keepsRoutes;
   const isWatching =
     kind === 'observe' ||
     kind === 'observe-restored' ||
@@ -143,6 +150,7 @@ export function importStepProblem({ run, action }: ImportStep): string | undefin
     case 'report':
     case 'open-relay':
     case 'close-relay':
+    case 'route-relay':
     case 'thaw':
     case 'hand-over':
       return undefined;

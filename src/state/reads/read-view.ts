@@ -79,6 +79,7 @@ export interface ViewSource {
     | 'recordsProtection'
     | 'rewritesClaims'
     | 'watchesFences'
+    | 'keepsRoutes'
   >;
 }
 
@@ -130,6 +131,10 @@ export class ReadView {
   }
 
   /** See `StateVersion`. */
+  get keepsRoutes(): boolean {
+    return this.source.version?.keepsRoutes === true;
+  }
+
   get watchesFences(): boolean {
     return this.source.version?.watchesFences === true;
   }

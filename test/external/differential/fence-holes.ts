@@ -26,7 +26,15 @@ import { stopProcesses } from '../../support/process.js';
 import { hangLimitMs } from '../../support/run-settings.js';
 import { startSlowProxy } from '../../support/slow-proxy.js';
 import { until } from '../../support/until.js';
-import { callAt, enableAuth, loggedIn, newUser, passwordOf } from '../../support/users.js';
+import {
+  callAt,
+  enableAuth,
+  loggedIn,
+  newUser,
+  passwordOf,
+  shopRange,
+  type CallMethod,
+} from '../../support/users.js';
 
 const fastEtcd = ['--heartbeat-interval=50', '--election-timeout=500', '--bcrypt-cost=4'];
 const deletion = { key: Buffer.from('first'), rangeEnd: Buffer.alloc(0), prevKv: false };
@@ -181,6 +189,85 @@ export const describeHoles = (version: EtcdVersion) =>
       expect(await failure((await loggedIn(etcd.address, 'root'))(KVService.put, put('late', '')))).to.equal(
         'no error',
       );
+    });
+
+    describe('after a change of users or roles during the hold', () => {
+      const password = (name: string) => ({ name, password: 'other', hashedPassword: '' });
+      const changes: [text: string, change: (call: CallMethod) => Promise<unknown>][] = [
+        ['user "shop" was deleted', (call) => call(AuthService.userDelete, { name: 'shop' })],
+        [
+          'user "shop" has another password',
+          (call) => call(AuthService.userChangePassword, password('shop')),
+        ],
+        [
+          'role "shop" has other permissions',
+          (call) => call(AuthService.roleRevokePermission, { role: 'shop', ...shopRange }),
+        ],
+        ['authentication was disabled', (call) => call(AuthService.authDisable, {})],
+      ];
+      const hold = () => watch('--fence --accept-auth-risk');
+
+      async function expectRefusal(command: RunningCommand, text: string) {
+        await command.until('the command reports the change', () => command.stderr.includes(text));
+        await etcd.stop();
+        await command.printed('stderr', /etcd has stopped/);
+        expect(await run('--confirm'))
+          .to.match(/^3 /)
+          .and.include(text);
+        expect(await run('--confirm --accept-loss')).to.match(/^0 /);
+        expect((await command.exited).exit, command.output).to.equal(3);
+      }
+
+      beforeEach(() => startBoth());
+
+      for (const [text, change] of changes)
+        it(`is not confirmed: ${text}`, async () => {
+          await withUsers();
+          const command = await hold();
+          await change(await loggedIn(etcd.address, 'root'));
+          await expectRefusal(command, text);
+        });
+
+      it('is not confirmed if the change locks the command out', async () => {
+        await withUsers();
+        const command = await hold();
+        await (
+          await loggedIn(etcd.address, 'root')
+        )(AuthService.userChangePassword, password('root'));
+        await expectRefusal(command, 'users or roles of etcd have changed');
+      });
+
+      it('is not confirmed if authentication was enabled', async () => {
+        const call = callAt(etcd.address);
+        await call(AuthService.userAdd, newUser('root'));
+        await call(AuthService.userGrantRole, { user: 'root', role: 'root' });
+        const command = await hold();
+        await call(AuthService.authEnable, {});
+        await expectRefusal(command, 'users or roles of etcd have changed');
+      });
+
+      it('is not confirmed if no command was running, and Synod has had as many changes', async () => {
+        await withUsers();
+        await (await hold()).stop();
+        await (
+          await loggedIn(etcd.address, 'root')
+        )(AuthService.userDelete, { name: 'shop' });
+        await (
+          await loggedIn(synod.address, 'root')
+        )(AuthService.userAdd, newUser('new'));
+        await expectRefusal(await watch(), 'users or roles of etcd have changed');
+      });
+
+      it('is confirmed if only Synod has the change', async () => {
+        await withUsers();
+        await (await hold()).stop();
+        await (
+          await loggedIn(synod.address, 'root')
+        )(AuthService.userDelete, { name: 'shop' });
+        await watch();
+        await etcd.stop();
+        expect(await run('--confirm')).to.match(/^0 /);
+      });
     });
 
     it('moves users without credentials if authentication is off, as its dry run says', async () => {

@@ -16,6 +16,7 @@ import { RunningCommand } from '../../system/processes/command.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../../system/processes/temporary-directory.js';
 import { etcdMembers, runProgram, type EtcdMembers } from '../../support/etcd-members.js';
 import type { EtcdVersion } from '../../support/etcd-versions.js';
+import { freePorts } from '../../support/free-ports.js';
 import { stopProcesses } from '../../support/process.js';
 import { hangLimitMs } from '../../support/run-settings.js';
 import { until } from '../../support/until.js';
@@ -192,6 +193,29 @@ export const describeWayBack = (version: EtcdVersion) =>
       expect(await failure(callAt(etcd.address)(KVService.range, range('old')))).to.include(
         'user name is empty',
       );
+    });
+
+    it('is refused while a relay leads to another etcd, or to none', async () => {
+      const other = await etcdMembers('etcd', join(parent, 'other'), 1, [], version);
+      await other.start();
+      const [relay = '', nowhere = ''] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
+      const relayTo = async (target: string) => {
+        await restartSynod(`--relay-listen=http://${relay}`, `--relay-to=http://${target}`);
+      };
+      for (const target of [other.address, nowhere]) {
+        await relayTo(target);
+        for (const action of [['--dry-run'], ['--snapshot', file]])
+          expect(await run(3, ...action)).to.include(`leads to ${target}`);
+      }
+      await restartSynod();
+      expect(await accepts(atSynod)).to.equal(true);
+      await restoreUnwatched();
+      await relayTo(other.address);
+      expect(await goBack(3)).to.match(/is not the cluster in --to.*Synod stays frozen/);
+      await relayTo(etcd.address);
+      await goBack(0);
+      expect(await accepts(callAt(relay))).to.equal(true);
+      expect(await has('probe')).to.equal(true);
     });
 
     it('checks the path of the snapshot in a dry run', async () => {

@@ -142,6 +142,26 @@ describe('a changeover in the replicated state', () => {
     expect(step(open(1))).to.equal('the cluster is not empty');
   });
 
+  it('records the users at the opening, and the targets of relays after it, from state version 18 on', () => {
+    const members = [1, 2].map((id) => ({ id: replicaId(id), address: `host:${id}` }));
+    const route = { target: 'etcd:2379', urls: ['http://etcd:2379'] };
+    const routing = (id: number, to?: typeof route) =>
+      ({ kind: 'route-relay', replicaId: id, route: to }) as const;
+    const openAt = (initialStateVersion: number) => {
+      const sessionParameters = defaultSessionParameters;
+      driven.state = new KeyValueStateMachine({ sessionParameters, members, initialStateVersion });
+      steps([...copying, fence('11'), { kind: 'finish', auth: { ...initialAuth, revision: 9 } }, confirm]);
+      return driven.state.administration.changeover?.sourceAuth;
+    };
+    expect([openAt(17), step(routing(1, route))]).to.deep.equal([undefined, 'not available']);
+    expect(openAt(18)).to.deep.equal({ isEnabled: false, revision: 9 });
+    steps([routing(1, route), { kind: 'freeze', alarmId: '21' }, routing(2, route), routing(1)]);
+    expect(driven.state.administration.relays).to.deep.equal({
+      replicaIds: [],
+      routes: [{ replicaId: 2, ...route }],
+    });
+  });
+
   describe('back to etcd', () => {
     const freeze = (alarmId: string) => ({ kind: 'freeze', alarmId }) as const;
     const thaw = (alarmId: string) => ({ kind: 'thaw', alarmId }) as const;

@@ -74,8 +74,13 @@ export interface ApplyResponse {
   quotaCount: number;
   /** The state version is at least 17, and so records whether a fence has held. */
   canWatch: boolean;
-  /** Where the relays in `relays` lead. A relay that has opened before state version 17 is missing. */
+  /**
+   * Where the relays in `relays` lead. A relay that has opened before state version 17 is missing.
+   * Once the import is over, and with `keeps_routes`, it has the relays of all members.
+   */
   relayRoutes: RelayRoute[];
+  /** The state version is at least 18, and so records where relays lead also after an import. */
+  keepsRoutes: boolean;
 }
 
 /** ImportStep is one command of an import. */
@@ -138,6 +143,12 @@ export interface ImportStep {
     | //
     /** Records `restored`, if the store is frozen with this alarm id. */
     { $case: "observeRestored"; value: Freeze }
+    | //
+    /**
+     * Needs state version 18, and only replicas propose it. Records where the relay of an open or
+     * frozen store would lead. The target is empty if the replica has no relay.
+     */
+    { $case: "routeRelay"; value: RelayRoute }
     | undefined;
 }
 
@@ -288,6 +299,14 @@ export interface Changeover {
     | undefined;
   /** A command has watched the source until all of its members had stopped. */
   isSourceStopped: boolean;
+  /** From state version 18 on: the users of the source when the store was opened. */
+  sourceAuth?: AuthStamp | undefined;
+}
+
+/** AuthStamp identifies a state of the users and roles of one cluster. */
+export interface AuthStamp {
+  isEnabled: boolean;
+  revision: number;
 }
 
 export interface ImportedChanges {
@@ -355,7 +374,10 @@ export interface Administration {
   source?:
     | ImportSource
     | undefined;
-  /** From state version 16 on, and absent unless a relay has opened for an unfinished import. */
+  /**
+   * From state version 16 on, and absent unless a relay has opened for an unfinished import.
+   * From state version 18 on, it also has the routes of the relays after the import.
+   */
   relays?:
     | Relays
     | undefined;
@@ -622,6 +644,7 @@ function createBaseApplyResponse(): ApplyResponse {
     quotaCount: 0,
     canWatch: false,
     relayRoutes: [],
+    keepsRoutes: false,
   };
 }
 
@@ -679,6 +702,9 @@ export const ApplyResponse: MessageFns<ApplyResponse> = {
     }
     for (const v of message.relayRoutes) {
       RelayRoute.encode(v!, writer.uint32(122).fork()).join();
+    }
+    if (message.keepsRoutes !== false) {
+      writer.uint32(128).bool(message.keepsRoutes);
     }
     return writer;
   },
@@ -836,6 +862,14 @@ export const ApplyResponse: MessageFns<ApplyResponse> = {
             message.relayRoutes.push(RelayRoute.decode(reader, reader.uint32()));
             continue;
           }
+          case 16: {
+            if (tag !== 128) {
+              break;
+            }
+
+            message.keepsRoutes = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -915,6 +949,9 @@ export const ImportStep: MessageFns<ImportStep> = {
         break;
       case "observeRestored":
         Freeze.encode(message.action.value, writer.uint32(162).fork()).join();
+        break;
+      case "routeRelay":
+        RelayRoute.encode(message.action.value, writer.uint32(170).fork()).join();
         break;
     }
     return writer;
@@ -1091,6 +1128,14 @@ export const ImportStep: MessageFns<ImportStep> = {
             }
 
             message.action = { $case: "observeRestored", value: Freeze.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 21: {
+            if (tag !== 170) {
+              break;
+            }
+
+            message.action = { $case: "routeRelay", value: RelayRoute.decode(reader, reader.uint32()) };
             continue;
           }
         }
@@ -2160,6 +2205,7 @@ function createBaseChangeover(): Changeover {
     sourceUrls: [],
     loss: undefined,
     isSourceStopped: false,
+    sourceAuth: undefined,
   };
 }
 
@@ -2188,6 +2234,9 @@ export const Changeover: MessageFns<Changeover> = {
     }
     if (message.isSourceStopped !== false) {
       writer.uint32(64).bool(message.isSourceStopped);
+    }
+    if (message.sourceAuth !== undefined) {
+      AuthStamp.encode(message.sourceAuth, writer.uint32(74).fork()).join();
     }
     return writer;
   },
@@ -2267,6 +2316,71 @@ export const Changeover: MessageFns<Changeover> = {
             }
 
             message.isSourceStopped = reader.bool();
+            continue;
+          }
+          case 9: {
+            if (tag !== 74) {
+              break;
+            }
+
+            message.sourceAuth = AuthStamp.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseAuthStamp(): AuthStamp {
+  return { isEnabled: false, revision: 0 };
+}
+
+export const AuthStamp: MessageFns<AuthStamp> = {
+  encode(message: AuthStamp, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.isEnabled !== false) {
+      writer.uint32(8).bool(message.isEnabled);
+    }
+    if (message.revision !== 0) {
+      writer.uint32(16).uint64(message.revision);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): AuthStamp {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseAuthStamp();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.isEnabled = reader.bool();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.revision = longToNumber(reader.uint64());
             continue;
           }
         }

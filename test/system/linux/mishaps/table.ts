@@ -190,7 +190,7 @@ const table: readonly (Row | string)[] = [
     noOutput: 'it has none',
   },
   'etcdutl version',
-  { line: 'migrate --from $LIVE @', stopped: 3, ...alone },
+  { line: 'migrate --dry-run --from $LIVE @', stopped: 3, ...needsEtcd },
   { line: 'migrate --fence --from $LIVE @', stopped: 3, ...needsEtcd },
   { line: 'migrate --abort --from $LIVE @', stopped: 3, ...needsEtcd },
   { line: 'migrate --confirm --from $LIVE @', stopped: 3, ...needsEtcd },
