@@ -54,7 +54,6 @@ export type LogEvent =
   | 'notify-failed'
   | 'traces-dropped'
   | 'trace-variable-ignored'
-  | 'leases-not-exported'
   | 'peer-message-refused'
   | 'replica-stopped'
   | 'replica-suspended'

@@ -9,9 +9,11 @@ import { JsonError, parseJson } from '../../runtime/json-parser.js';
 import { decodeText } from '../../runtime/text.js';
 import { call, type ClientFlags } from '../client.js';
 import { CommandFailure, exitCodes, type ExitCode } from '../errors.js';
+import { checkPrefix, type EmptyPrefixFlags } from '../flags.js';
 import { printJson, printResult, waitForReader, whenAborted, type Terminal } from '../terminal.js';
 import { acceptedByClerk, checked, invalidInput, unreadable } from './input.js';
 import { bytesText, keyField, keyText, valueField } from './output.js';
+import { withPresentLeases } from './present-leases.js';
 
 export interface GetFlags extends ClientFlags {
   readonly raw?: boolean;
@@ -103,6 +105,7 @@ export interface WatchFlags extends KeysFlags {
   readonly fromRevision?: number;
 }
 
+const allKeys: Keys = { from: '\0', to: '\0' };
 const keysOf = (key: string, { prefix }: KeysFlags): Keys => (prefix ? { prefix: key } : key);
 
 const entryToJson = (entry: Entry, withValue = true): object => ({
@@ -112,9 +115,14 @@ const entryToJson = (entry: Entry, withValue = true): object => ({
 });
 
 /** @throws CommandFailure */
-export async function deleteCommand(key: string, flags: KeysFlags, terminal: Terminal): Promise<ExitCode> {
+export async function deleteCommand(
+  key: string,
+  flags: KeysFlags & EmptyPrefixFlags,
+  terminal: Terminal,
+): Promise<ExitCode> {
+  if (flags.prefix) checkPrefix(key, flags);
   const deleted = await call('del', flags, terminal, (clerk, limits) =>
-    clerk.delete(keysOf(key, flags), limits),
+    clerk.delete(flags.prefix && key === '' ? allKeys : keysOf(key, flags), limits),
   );
   return printResult(terminal, flags, { deleted }, `${deleted}\n`);
 }
@@ -188,6 +196,11 @@ export async function watchCommand(key: string, flags: WatchFlags, terminal: Ter
 }
 
 const KeysInput = acceptedByClerk<Keys>(check.keys, 'keys', check.rangeFields);
+/** An empty text is usually a variable of a script that is not set. */
+const DeletedKeysInput = KeysInput.refine(
+  (keys) => typeof keys === 'string' || !Object.values(keys).includes(''),
+  `an empty "prefix" or "from" would begin at the first key; all keys are ${JSON.stringify(allKeys)}`,
+);
 const ConditionInput = acceptedByClerk<Condition | Comparison>(
   check.condition,
   'condition',
@@ -196,7 +209,7 @@ const ConditionInput = acceptedByClerk<Condition | Comparison>(
 const StepInput = z.union(
   [
     z.strictObject({ put: z.string(), value: z.string() }),
-    z.strictObject({ delete: KeysInput }),
+    z.strictObject({ delete: DeletedKeysInput }),
     z.strictObject({ get: KeysInput }),
   ],
   'expected "put" with "value", or "delete", or "get"',
@@ -225,9 +238,11 @@ export async function transactionCommand(
   terminal: Terminal,
 ): Promise<ExitCode> {
   const transaction = await unlessInterrupted(readTransaction(path, terminal), terminal);
-  const { results, ...outcome } = await call('txn', flags, terminal, (clerk, limits) =>
-    clerk.transaction(transaction, limits),
-  );
+  const { results, ...outcome } = await call('txn', flags, terminal, async (clerk, limits) => {
+    const then = await withPresentLeases(transaction.then, clerk, limits);
+    const otherwise = await withPresentLeases(transaction.else ?? [], clerk, limits);
+    return clerk.transaction({ ...transaction, then, else: otherwise }, limits);
+  });
   const printed = results.map((result) =>
     result === undefined || typeof result === 'number'
       ? (result ?? null)

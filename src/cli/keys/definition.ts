@@ -1,5 +1,5 @@
 import { Argument, Option } from 'commander';
-import { clientOptions, integer, valueOption, withUsageError } from '../flags.js';
+import { clientOptions, emptyPrefixOption, integer, valueOption, withUsageError } from '../flags.js';
 import type { CommandDefinition, CommandGroup } from '../parser.js';
 
 const commands = () => import('./commands.js');
@@ -13,6 +13,12 @@ const ttlLimitSeconds = 9_000_000_000;
 function parseLease(text: string): string {
   if (/^[\da-f]{1,16}$/i.test(text)) return String(BigInt.asIntN(64, BigInt(`0x${text}`)));
   throw new RangeError('Expected a lease id of up to 16 hexadecimal digits');
+}
+
+/** With an empty name, the job would run beside the holder of the lock that was meant. @throws RangeError */
+function parseLockName(text: string): string {
+  if (text !== '') return text;
+  throw new RangeError('Expected the name of a lock');
 }
 
 const key = new Argument('<key>');
@@ -68,7 +74,11 @@ export const rangeDefinitions = (): CommandDefinition[] => [
     name: 'del',
     description: 'delete a key; print the number of deleted keys',
     arguments: [key],
-    options: [...clientOptions(), new Option('--prefix', 'delete all keys with this prefix')],
+    options: [
+      ...clientOptions(),
+      new Option('--prefix', 'delete all keys with this prefix'),
+      emptyPrefixOption(),
+    ],
     example: 'synod del session/ --prefix',
     load: async () => (await commands()).deleteCommand,
   },
@@ -106,8 +116,8 @@ Input:
   {
     name: 'export',
     description: 'print the keys with a prefix and their values, one JSON object per line',
-    arguments: [prefix],
-    options: clientOptions(),
+    arguments: [new Argument('[prefix]', 'key prefix; by default all keys')],
+    options: [...clientOptions(), emptyPrefixOption()],
     example: 'synod export user/',
     load: async () => (await transfers()).exportCommand,
   },
@@ -115,14 +125,21 @@ Input:
     name: 'import',
     description: 'load a file written by export; print the number of entries',
     arguments: [new Argument('<file>', 'the file, or - for standard input')],
-    options: clientOptions(),
+    options: [
+      ...clientOptions(),
+      new Option(
+        '--leased-keys <action>',
+        'what to do with keys that had a lease; by default they are refused',
+      ).choices(['skip', 'permanent']),
+    ],
     example: 'synod import entries.jsonl',
     load: async () => (await transfers()).importCommand,
   },
 ];
 
 export function lockDefinitions(): CommandDefinition[] {
-  const [name, program] = [new Argument('<name>'), new Argument('<program...>')];
+  const name = new Argument('<name>').argParser(withUsageError(parseLockName));
+  const program = new Argument('<program...>');
   const options = [
     ...clientOptions(),
     valueOption(
@@ -132,9 +149,9 @@ export function lockDefinitions(): CommandDefinition[] {
     ).default(10),
   ];
   const notes = `
-The command forwards SIGTERM and SIGINT to the program, and exits with the program's exit code. The program's environment
-contains SYNOD_FENCE, a fencing token that increases with each holder. If the lock is lost, the program receives SIGTERM
-and the command exits with code 2.`;
+The lock is held until the program and all processes of its process group have ended. The command forwards signals
+to them, and exits with the program's exit code. SYNOD_FENCE in their environment increases with each holder.
+If the lock cannot be renewed, they get SIGTERM and then SIGKILL before it expires, and the exit code is 2.`;
   return [
     {
       name: 'lock',

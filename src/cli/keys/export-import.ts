@@ -9,44 +9,40 @@ import { JsonError, JsonParser, type JsonNode } from '../../runtime/json-parser.
 import { decodeLines } from '../../runtime/text.js';
 import { call, clerkFailure, targetOf, type ClientFlags } from '../client.js';
 import { CommandFailure, exitCodes, type ExitCode, type FailureDetails } from '../errors.js';
+import { checkPrefix, type EmptyPrefixFlags } from '../flags.js';
 import { counted } from '../format.js';
-import { pinoLogger } from '../logger.js';
 import { printJson, printResult, Progress, waitForReader, type Terminal } from '../terminal.js';
 import { checked, inputName, invalidInput, unreadable } from './input.js';
+import { hexadecimal } from './lease.js';
 import { keyField, valueField } from './output.js';
+import { withPresentLeases } from './present-leases.js';
 
 /** Between lines of progress, if standard error is not a terminal. */
 const progressIntervalMs = 10_000;
 
 /** Prints entries as JSON lines. @throws CommandFailure */
 export async function exportCommand(
-  prefix: string,
-  flags: ClientFlags,
+  prefix: string | undefined,
+  flags: ClientFlags & EmptyPrefixFlags,
   terminal: Terminal,
 ): Promise<ExitCode> {
+  if (prefix !== undefined) checkPrefix(prefix, flags);
   let exported = 0;
-  let leased = 0;
   const progress = new Progress(terminal, flags.json ?? false);
   progress.repeat(() => `exported ${counted(exported, 'key')}`, progressIntervalMs);
   await call('export', flags, terminal, async (clerk, limits) => {
-    for await (const entry of clerk.list({ prefix }, limits)) {
-      printJson(terminal, { ...keyField(entry), ...valueField(entry) });
+    for await (const entry of clerk.list({ prefix: prefix ?? '' }, limits)) {
+      const lease = entry.leaseId === undefined ? {} : { lease: hexadecimal(entry.leaseId) };
+      printJson(terminal, { ...keyField(entry), ...valueField(entry), ...lease });
       if (!(await waitForReader(terminal))) return;
       exported += 1;
-      if (entry.leaseId !== undefined) leased += 1;
     }
   })
     .catch((error: unknown) => {
       throw error instanceof CommandFailure && exported > 0 ? exportFailure(error.details, exported) : error;
     })
     .finally(() => progress.end());
-  if (!(await waitForReader(terminal, 0))) return exitCodes.outputClosed;
-  if (leased === 0) return exitCodes.done;
-  const warning = `leases are not exported: ${counted(leased, 'key')} with a lease will not expire after an import`;
-  if (flags.json)
-    pinoLogger(flags.logLevel, { command: 'export' }).warn('leases-not-exported', warning, { keys: leased });
-  else terminal.note(warning);
-  return exitCodes.done;
+  return (await waitForReader(terminal, 0)) ? exitCodes.done : exitCodes.outputClosed;
 }
 
 function exportFailure(cause: FailureDetails, exported: number): CommandFailure {
@@ -64,7 +60,16 @@ const EntryInput = z.strictObject({
   keyBase64: z.base64().min(1, emptyKey).optional(),
   value: z.string().optional(),
   base64: z.base64().optional(),
+  lease: z.string().optional(),
 });
+
+interface ImportFlags extends ClientFlags {
+  readonly leasedKeys?: 'skip' | 'permanent';
+}
+
+/** The holder of such a key renews a lease of the other cluster, so it would never delete the copy. */
+const leasedKey =
+  'the key had a lease, as a lock has, and would never expire; add --leased-keys skip, or --leased-keys permanent';
 
 interface InputEntry {
   readonly key: Buffer;
@@ -72,10 +77,12 @@ interface InputEntry {
   readonly line: number;
 }
 
-/** @throws JsonError */
-function entryOf(node: JsonNode): InputEntry {
+/** Returns undefined for an entry to skip. @throws JsonError */
+function entryOf(node: JsonNode, { leasedKeys }: ImportFlags): InputEntry | undefined {
   const { line } = node;
   const fields = checked(EntryInput, node);
+  if (fields.lease !== undefined && leasedKeys === undefined) throw new JsonError(line, [], leasedKey);
+  if (fields.lease !== undefined && leasedKeys === 'skip') return undefined;
   const bytesOf = (textField: keyof typeof fields, base64Field: keyof typeof fields): Buffer => {
     const [text, base64] = [fields[textField], fields[base64Field]];
     if (text !== undefined && base64 === undefined) return Buffer.from(text);
@@ -89,12 +96,16 @@ function entryOf(node: JsonNode): InputEntry {
 async function* readEntries(
   path: string,
   open: () => Readable,
+  flags: ImportFlags,
   interrupted: AbortSignal,
 ): AsyncGenerator<InputEntry> {
   const parser = new JsonParser(true);
   try {
     for await (const line of decodeLines(addAbortSignal(interrupted, open())))
-      for (const node of parser.push(line)) yield entryOf(node);
+      for (const node of parser.push(line)) {
+        const entry = entryOf(node, flags);
+        if (entry !== undefined) yield entry;
+      }
     parser.end();
   } catch (error) {
     if (interrupted.aborted) throw new CommandFailure({ kind: 'interrupted', message: 'interrupted' });
@@ -134,12 +145,12 @@ async function* batchesOf(entries: AsyncIterable<InputEntry>): AsyncGenerator<Ba
 }
 
 /** Puts the entries of a file, or for `-` those on standard input. @throws CommandFailure */
-export async function importCommand(path: string, flags: ClientFlags, terminal: Terminal): Promise<ExitCode> {
+export async function importCommand(path: string, flags: ImportFlags, terminal: Terminal): Promise<ExitCode> {
   // Opening a file that `stat` cannot find reports the cause.
   const isFile = path !== '-' && (await stat(path).catch(() => undefined))?.isFile() === true;
   const open = () =>
     path === '-' ? terminal.openInput() : createReadStream(path, isFile ? { start: 0 } : {});
-  const entries = () => readEntries(path, open, terminal.interrupted);
+  const entries = () => readEntries(path, open, flags, terminal.interrupted);
   let isChecking = isFile;
   let total = 0;
   let imported = 0;
@@ -154,7 +165,7 @@ export async function importCommand(path: string, flags: ClientFlags, terminal: 
       if (isFile) for await (const _ of entries()) total += 1;
       isChecking = false;
       for await (const { puts, lastLine } of batchesOf(entries())) {
-        await clerk.transaction({ then: puts }, limits);
+        await clerk.transaction({ then: await withPresentLeases(puts, clerk, limits) }, limits);
         imported += puts.length;
         importedLine = lastLine;
       }

@@ -13,7 +13,7 @@ export interface KeepAliveFlags extends ClientFlags {
 }
 
 /** The form of `etcdctl`. */
-const hexadecimal = (id: string): string => BigInt(id).toString(16);
+export const hexadecimal = (id: string): string => BigInt(id).toString(16);
 
 /** @throws CommandFailure */
 export async function grantCommand(

@@ -38,7 +38,7 @@ describe('Keys, files and text of the command', () => {
   };
   const put = (key: string, value: string, leaseId = '0') =>
     clerk.transaction({ then: [{ put: key, binaryKey: bytes(key), value: bytes(value), leaseId }] });
-  const clear = () => clerk.delete({ prefix: '' });
+  const clear = () => clerk.delete({ from: '', to: '\0' });
   const errorOf = (stdout: string) => (JSON.parse(stdout) as { error: { message: string } }).error;
 
   before(async () => {
@@ -105,17 +105,43 @@ describe('Keys, files and text of the command', () => {
     });
   });
 
-  describe('export', () => {
-    it('reports the keys that lose their lease', async () => {
+  describe('a key with a lease', () => {
+    const leaseOf = async (key: string) => (await clerk.entry(key))?.leaseId;
+
+    it('is imported only if the command says how', async () => {
       await put('a', '1', await clerk.leases.grant(600));
       await put('b', '2');
-      expect(await run(['export'])).to.deep.equal({
-        exitCode: 0,
-        stdout: '{"key":"a","value":"1"}\n{"key":"b","value":"2"}\n',
-        stderr: 'leases are not exported: 1 key with a lease will not expire after an import\n',
-      });
+      const { stdout: exported } = await runCommand(['export', ...flags]);
+      await clear();
+      await writeFile(file, exported);
+      const refused = await runCommand(['import', file, ...flags]);
+      expect([refused.exit, await output('list')]).to.deep.equal([3, '']);
+      expect(refused.stderr).to.match(/line 1 .* --leased-keys skip.* nothing was written/);
+      await output('import', file, '--leased-keys', 'skip');
+      expect(await output('list')).to.equal('b\n');
+      await output('import', file, '--leased-keys', 'permanent');
+      expect(await output('export')).to.equal('{"key":"a","value":"1"}\n{"key":"b","value":"2"}\n');
     });
 
+    const rewrites = [
+      ['import', '{"key":"b","value":"2"}\n{"key":"a","value":"2"}'],
+      ['txn', '{"then":[{"get":"a"},{"put":"b","value":"2"},{"put":"a","value":"2"}]}'],
+      ['txn', '{"if":[{"key":"a","exists":false}],"then":[],"else":[{"put":"a","value":"2"}]}'],
+    ] as const;
+    for (const [command, input] of rewrites)
+      it(`keeps it in ${command} ${JSON.stringify(input)}`, async () => {
+        const leaseId = await clerk.leases.grant(600);
+        await put('a', '1', leaseId);
+        expect((await runCommand([command, '-', ...flags], { input })).exit).to.equal(0);
+        expect([await clerk.get('a'), await leaseOf('a'), await leaseOf('b')]).to.deep.equal([
+          '2',
+          leaseId,
+          undefined,
+        ]);
+      });
+  });
+
+  describe('export', () => {
     it('prints more large values than one response holds', async () => {
       const value = 'x'.repeat(1_000_000);
       const entries = Array.from({ length: 23 }, (_, index) => ({ key: `k${10 + index}`, value }));
@@ -161,7 +187,7 @@ describe('Keys, files and text of the command', () => {
       ['{"key":"a","base64":"?"}', 'base64: Invalid base64-encoded string'],
       ['{"key":"a"}', 'expected exactly one of "value" and "base64"'],
       ['{"key":"a","keyBase64":"YQ==","value":""}', 'expected exactly one of "key" and "keyBase64"'],
-      ['{"key":"a","value":"","lease":1}', 'Unrecognized key: "lease"'],
+      ['{"key":"a","value":"","ttl":1}', 'Unrecognized key: "ttl"'],
       ['{"key":"a","value":"1","value":"2"}', 'value: the field occurs twice'],
       ['{"key":"a","value":"1', 'value: the string has no closing quote'],
     ] as const) {
@@ -242,7 +268,7 @@ describe('Keys, files and text of the command', () => {
 
     it('runs no command that is not valid text', async () => {
       const input = windows1252('put k a # café\nput k café\nget k\n');
-      expect(await runCommand(['shell', ...flags], { input })).to.deep.equal({
+      expect(await runCommand(['shell', '--keep-going', ...flags], { input })).to.deep.equal({
         exit: 3,
         stdout: 'a\n',
         stderr: 'line 2: synod: the text is not valid Unicode; save the file as UTF-8\n',
