@@ -46,7 +46,10 @@ export const requestIdLimitBytes = 128;
  */
 export const initialHistoryLimits = { historyBytes: 1024 * 1024, chunkBytes: 64 * 1024 } as const;
 
-/** From the first `store-write` on, because its clients read the history. An empty transaction is enough. `ClusterLimits` can lower it. */
+/**
+ * The limit from the first write on. Before state version 18, that must be a `store-write`, for which an empty transaction is enough.
+ * `ClusterLimits` can lower it.
+ */
 export const usedHistoryLimitBytes = 256 * 1024 * 1024;
 
 /** Limits of one frame of the Pipeline RPC. */

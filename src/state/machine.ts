@@ -101,7 +101,7 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     return this.#state.hasShortHistory;
   }
 
-  /** The short history of a store that only `KVService` uses does not count: it is cheap to copy. */
+  /** A short history does not count, because it is cheap to copy. */
   get historyBytes(): number {
     return this.hasShortHistory ? 0 : (this.versions?.historyBytes ?? 0);
   }

@@ -85,6 +85,10 @@ export interface StateVersion {
   readonly watchesUsers: boolean;
   /** Each replica keeps the target of its relay in the state, for the way back to etcd. */
   readonly keepsRoutes: boolean;
+  /** A write of `KVService` keeps the lease of its key. */
+  readonly keepsLeasesOfTexts: boolean;
+  /** A write of `KVService` raises the limit of the history, as one of the etcd API does. */
+  readonly keepsHistoryOfTexts: boolean;
   /** A replica writes the snapshot format of the active version, so that replicas that are not upgraded yet can read it. */
   readonly snapshotFormat: number;
   /** Length of the digest. A version can only append fields; see `digestOf`. */
@@ -137,6 +141,8 @@ const initial: StateVersion = {
   watchesUsers: false,
   keepsRoutes: false,
   reservesSharedAddresses: false,
+  keepsLeasesOfTexts: false,
+  keepsHistoryOfTexts: false,
   snapshotFormat: 1,
   digestBytes: 48,
 };
@@ -252,6 +258,8 @@ const withProtection: StateVersion = {
   ...withWatchedFences,
   number: 18,
   recordsProtection: true,
+  keepsLeasesOfTexts: true,
+  keepsHistoryOfTexts: true,
   watchesUsers: true,
   keepsRoutes: true,
   reservesSharedAddresses: true,

@@ -53,6 +53,9 @@ export interface SizeObserver {
   onChange(change: Version, superseded: Version | undefined): void;
 }
 
+/** Stands for the lease that a key has before a put, if it has one. */
+export const presentLease = Symbol('the present lease');
+
 /** The position that includes the changes of a draft. */
 export const latest: Position = { revision: Infinity };
 
@@ -198,13 +201,13 @@ export class VersionedStore implements StoreCounters {
   }
 
   /** @param value undefined if the key keeps its value */
-  put(key: HashedBytes, value: HashedBytes | undefined, lease?: LeaseId): void {
+  put(key: HashedBytes, value: HashedBytes | undefined, lease?: LeaseId | typeof presentLease): void {
     const newest = this.#backend.newest(key.text);
     const before = live(newest);
     if (before === undefined) this.#keyCount += 1;
     const createRevision = before === undefined ? this.#nextRevision() : before.createRevision;
     const version = before === undefined ? 1 : before.version + 1;
-    this.#change(newest, key, value, createRevision, version, lease);
+    this.#change(newest, key, value, createRevision, version, lease === presentLease ? before?.lease : lease);
   }
 
   /** Deletes the key of a version that is its newest one, and no tombstone. Returns the tombstone. */

@@ -18,7 +18,7 @@ export interface StateStore {
   /** Returns all keys with their values in key order, except those that are not valid UTF-8. */
   texts(): Iterable<readonly [key: string, value: string]>;
   /** Before state version 4, key and value must be valid UTF-8. A rejected write changes nothing. */
-  apply(write: BytesWrite): WriteResult;
+  apply(write: BytesWrite, keepsLease: boolean): WriteResult;
   /** Returns the current content without copying it. Later writes do not affect the result. */
   snapshot(): StoreSnapshot;
 }

@@ -1,6 +1,6 @@
 import { isUtf8 } from 'node:buffer';
 import { unlimited } from '../mvcc/key-range.js';
-import type { StoreCounters, VersionedStore } from '../mvcc/store.js';
+import { presentLease, type StoreCounters, type VersionedStore } from '../mvcc/store.js';
 import { appendBytes, hashBytes, valueOf, type HashedBytes, type Version } from '../mvcc/version.js';
 import { chainHash } from './fnv.js';
 import { copiedValueLimitBytes, valueLimitBytes } from '../limits.js';
@@ -100,17 +100,17 @@ export class VersionedTexts implements StateStore {
     }
   }
 
-  /** Applies a write in a revision of its own. The key has no lease afterwards. */
-  apply(write: BytesWrite): WriteResult {
+  /** Applies a write in a revision of its own. */
+  apply(write: BytesWrite, keepsLease: boolean): WriteResult {
     const { kind, key, value } = write;
     switch (kind) {
       case 'put':
-        this.#put(key, value);
+        this.#put(key, value, keepsLease);
         return put;
       case 'append':
-        return this.#append(key, value);
+        return this.#append(key, value, keepsLease);
       case 'put-hash':
-        return this.#putHash(key, value);
+        return this.#putHash(key, value, keepsLease);
     }
   }
 
@@ -119,24 +119,24 @@ export class VersionedTexts implements StateStore {
     return { counters: view, versions: view, chunks: (limit) => storeChunks(view, limit) };
   }
 
-  #append(key: HashedBytes, suffix: HashedBytes): WriteResult {
+  #append(key: HashedBytes, suffix: HashedBytes, keepsLease: boolean): WriteResult {
     const before = this.versions.get(key.text);
     const bytes = (before?.value.length ?? 0) + suffix.text.length;
     if (bytes > valueLimitBytes) return valueTooLarge(bytes);
-    this.#put(key, before === undefined ? suffix : appendBytes(valueOf(before), suffix.text));
+    this.#put(key, before === undefined ? suffix : appendBytes(valueOf(before), suffix.text), keepsLease);
     return appended;
   }
 
-  #putHash(key: HashedBytes, value: HashedBytes): WriteResult {
+  #putHash(key: HashedBytes, value: HashedBytes, keepsLease: boolean): WriteResult {
     const before = this.versions.get(key.text)?.value ?? '';
     const previousValue = textOf(before);
     if (previousValue === undefined) return notText(textOf(key.text) ?? '');
-    this.#put(key, hashBytes(chainHash(before, value.text, 'latin1')));
+    this.#put(key, hashBytes(chainHash(before, value.text, 'latin1')), keepsLease);
     return { kind: 'put-hash', previousValue };
   }
 
-  #put(key: HashedBytes, value: HashedBytes): void {
-    this.versions.put(key, value);
+  #put(key: HashedBytes, value: HashedBytes, keepsLease: boolean): void {
+    this.versions.put(key, value, keepsLease ? presentLease : undefined);
     this.versions.commit();
   }
 }

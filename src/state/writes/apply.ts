@@ -60,7 +60,7 @@ export function* applyWrite(context: SlotContext, write: Write, isPostponed: boo
   if (session === undefined && context.batchRefusal !== undefined) return context.batchRefusal;
   if (isPostponed) return postponed;
 
-  if (write.operation.kind !== 'text') {
+  if (write.operation.kind !== 'text' || version.keepsHistoryOfTexts) {
     if (store === undefined) return notAvailable;
     // A client that compacts expects the history to stay until it does, even if the limit has overtaken this request.
     const keepsHistory = operation.kind === 'compact' && version.hasLargeStores;
@@ -139,7 +139,9 @@ function isOwned({ administration: { sharding } }: State, operation: Prepared): 
 
 const runText = (state: State, write: BytesWrite): WriteResult =>
   quotaCheckOf(state)?.refusalOfText(write) ??
-  (state.admits(1, write.key.text.length + write.value.text.length) ? state.store.apply(write) : noSpace);
+  (state.admits(1, write.key.text.length + write.value.text.length)
+    ? state.store.apply(write, state.version.keepsLeasesOfTexts)
+    : noSpace);
 
 function* runOnStore(
   { state, budget }: SlotContext,

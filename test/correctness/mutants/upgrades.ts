@@ -17,6 +17,13 @@ export const upgradeMutants: readonly Mutant[] = [
     edits: [{ file: 'state/snapshot/reader.js', find: 'this.#keyStart += chunk.text;', replace: '' }],
   },
   {
+    name: 'lease-kept-before-upgrade',
+    rule: 'R14: a write of KVService keeps a lease only from the state version that says so',
+    engine: 'omnipaxos',
+    detectedBy: 'state/text-writes',
+    edits: [{ file: 'state/writes/apply.js', find: 'state.version.keepsLeasesOfTexts', replace: 'true' }],
+  },
+  {
     name: 'quota-ignored-by-transactions',
     rule: 'R14: the quota in the replicated state refuses every write that adds data',
     engine: 'omnipaxos',
