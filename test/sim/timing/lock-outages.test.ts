@@ -3,6 +3,7 @@ import { LeaseService } from '../../../gen/etcdserverpb/rpc.js';
 import { LockService } from '../../../gen/v3lockpb/v3lock.js';
 import { Cancellation } from '../../../src/runtime/cancellation.js';
 import { seededRandom } from '../../../src/runtime/random.js';
+import { stateVersions } from '../../../src/state/versions.js';
 import { seed } from '../../support/run-settings.js';
 import { SimulatedCluster } from '../../support/simulated-cluster.js';
 import { contextOf, etcdApiOf } from './etcd-api.js';
@@ -13,7 +14,7 @@ const rounds = 12;
 const clientCount = 3;
 
 for (const engine of ['omnipaxos', 'paxos'] as const)
-  for (const stateVersion of [16, 17])
+  for (const stateVersion of [16, stateVersions.maximum])
     describe(`Locks of ${engine} at state version ${stateVersion} (seed ${seed})`, () => {
       it('have one holder through random outages, and lose the keys of failed calls', async () => {
         const cluster = await SimulatedCluster.start({
@@ -125,7 +126,7 @@ for (const engine of ['omnipaxos', 'paxos'] as const)
           const left = leases
             .map(keyOf)
             .filter((key) => latest().get(key) !== undefined && !mayHold.has(key));
-          if (stateVersion === 17) expect(left, `round ${round}`).to.deep.equal([]);
+          if (stateVersion > 16) expect(left, `round ${round}`).to.deep.equal([]);
           for (const ID of leases)
             await cluster.run(tables.get(1)!.call(LeaseService.leaseRevoke, { ID }, contextOf()));
         }
