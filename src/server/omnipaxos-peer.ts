@@ -7,6 +7,7 @@ import type { Slot } from '../replicated-log/ids.js';
 import { defaultElectionTimeoutMs } from '../bootstrap/defaults.js';
 import { OmnipaxosPeer } from './deprecated/omnipaxos-peer.js';
 import { checkPositive } from '../bootstrap/members.js';
+import { checkNames, standalonePeerNames, type Names } from './option-names.js';
 import {
   startStandalonePeer,
   type StandalonePeerOptions,
@@ -60,7 +61,9 @@ export class DecisionStream {
   }
 
   /** @throws RangeError if the next slot is compacted, or the error that closed the peer */
-  async *read({ from = 0, signal }: DecisionsOptions = {}): AsyncGenerator<Decision, void, void> {
+  async *read(options: DecisionsOptions = {}): AsyncGenerator<Decision, void, void> {
+    checkNames(options, { from: true, signal: true } satisfies Names<DecisionsOptions>);
+    const { from = 0, signal } = options;
     for (let slot = from; ; slot += 1) {
       let value: Uint8Array | undefined;
       while ((value = this.#isOver(signal) ? undefined : this.#at(slot)) === undefined) {
@@ -134,6 +137,10 @@ export interface RunningOmnipaxosPeer extends RunningStandalonePeer<OmnipaxosPee
  * ```
  */
 export async function makeOmnipaxosPeer(options: OmnipaxosPeerOptions): Promise<RunningOmnipaxosPeer> {
+  checkNames(options, {
+    ...standalonePeerNames,
+    electionTimeoutMs: true,
+  } satisfies Names<OmnipaxosPeerOptions>);
   const electionTimeoutMs = checkPositive(
     'electionTimeoutMs',
     options.electionTimeoutMs ?? defaultElectionTimeoutMs,

@@ -128,6 +128,8 @@ interface ReplicaProcessOptions extends NodeOptions, LoginOptions {
   readonly reads?: ReadPath;
   /** For tests: size of a log segment; default 4 MiB. */
   readonly segmentBytes?: number;
+  /** For tests: a lower limit for the history, from 1 MiB; must be equal on all replicas. */
+  readonly historyLimitBytes?: number;
   /** For tests: intercepts disk access. */
   readonly wrapDisk?: (disk: Disk) => Disk;
   /** Interceptors for requests to each peer; 0 stands for the replicas of other groups. */

@@ -4,6 +4,7 @@ import { realClock } from '../nodejs/clock.js';
 import { realRandom } from '../nodejs/random.js';
 import { paxosEngine } from '../replica/engine/paxos-engine.js';
 import { PaxosPeer } from './deprecated/paxos-peer.js';
+import { checkNames, standalonePeerNames, type Names } from './option-names.js';
 import {
   startStandalonePeer,
   type StandalonePeerOptions,
@@ -34,7 +35,8 @@ export type RunningPaxosPeer = RunningStandalonePeer<PaxosPeer>;
  * await close();
  * ```
  */
-export function makePaxosPeer(options: PaxosPeerOptions): Promise<RunningPaxosPeer> {
+export async function makePaxosPeer(options: PaxosPeerOptions): Promise<RunningPaxosPeer> {
+  checkNames(options, { ...standalonePeerNames, roundTimeoutMs: true } satisfies Names<PaxosPeerOptions>);
   const { roundTimeoutMs } = options;
   return startStandalonePeer<PaxosPeer>(options, {
     name: 'paxos-library',

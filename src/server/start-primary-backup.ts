@@ -12,6 +12,7 @@ import { primaryBackupConfig, type PrimaryBackupConfig } from './config.js';
 import { eitherLink } from './deprecated/single-address.js';
 import { isProtected } from './listeners.js';
 import { Node } from './node.js';
+import { checkNames, primaryBackupNames } from './option-names.js';
 import type { StartPrimaryBackupOptions } from './options.js';
 import { openPeerChannel } from './peer-channel.js';
 import { handlerHooks, runningReplica, type RunningReplica } from './services/client-services.js';
@@ -26,6 +27,7 @@ export type { StartPrimaryBackupOptions };
  * @throws CredentialsError if a certificate or key cannot be used
  */
 export async function startPrimaryBackup(options: StartPrimaryBackupOptions): Promise<RunningReplica> {
+  checkNames(options, primaryBackupNames);
   return runPrimaryBackup(primaryBackupConfig(options));
 }
 

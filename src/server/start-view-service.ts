@@ -10,6 +10,7 @@ import { limitConnections } from './connection-limit.js';
 import { defaultDeadPings, defaultPingIntervalMs } from '../bootstrap/defaults.js';
 import { serverFactory, type IncomingCallOptions } from './interceptors/option.js';
 import { checkPositive, OptionsError } from '../bootstrap/members.js';
+import { checkNames, incomingCallNames, tlsNames, type Names } from './option-names.js';
 import { closeGraceMs, handlerHooks } from './services/client-services.js';
 import { serveOperatorServices } from './services/operator-services.js';
 import { clientListenerTls, fromReplicasOnly, type ServerTls } from './tls.js';
@@ -26,6 +27,15 @@ export interface StartViewServiceOptions extends IncomingCallOptions {
   /** Default: silent. */
   readonly logger?: Logger;
 }
+
+const optionNames: Names<StartViewServiceOptions> = {
+  ...incomingCallNames,
+  address: true,
+  pingIntervalMs: true,
+  deadPings: true,
+  tls: tlsNames,
+  logger: true,
+};
 
 /** The current view. */
 export interface ViewReport {
@@ -56,6 +66,7 @@ export interface RunningViewService {
  * @throws CredentialsError if a certificate or key cannot be used
  */
 export async function startViewService(options: StartViewServiceOptions): Promise<RunningViewService> {
+  checkNames(options, optionNames);
   const logger = options.logger ?? silentLogger;
   const views = new ViewServer({
     incarnation: viewServiceIncarnation(realRandom.hex(32)),

@@ -21,11 +21,14 @@ const expectEachOnce = (value: string, count: number): void => {
 };
 
 const withCluster = async (
-  options: Parameters<typeof startLocalCluster>[1] & { readonly attemptTimeoutMs: number },
+  {
+    attemptTimeoutMs,
+    ...options
+  }: Parameters<typeof startLocalCluster>[1] & { readonly attemptTimeoutMs: number },
   body: (cluster: LocalCluster, clerk: Clerk) => Promise<void>,
 ): Promise<void> => {
   const cluster = await startLocalCluster(3, options);
-  const clerk = new Clerk({ endpoints: cluster.endpoints, attemptTimeoutMs: options.attemptTimeoutMs });
+  const clerk = new Clerk({ endpoints: cluster.endpoints, attemptTimeoutMs });
   try {
     await body(cluster, clerk);
   } finally {

@@ -1,9 +1,7 @@
 /* oxlint-disable typescript/no-deprecated -- These members are the subject of the tests. */
 import { expect } from 'chai';
-import { once } from 'node:events';
-import { makeOmnipaxosPeer, makePaxosPeer, startReplica } from '../../src/index.js';
+import { makeOmnipaxosPeer, makePaxosPeer } from '../../src/index.js';
 import { replicaId } from '../../src/replicated-log/ids.js';
-import { untilAllServe } from '../support/all-serve.js';
 import { freePorts } from '../support/free-ports.js';
 import { hangLimitMs } from '../support/run-settings.js';
 import { until } from '../support/until.js';
@@ -162,19 +160,5 @@ describe('the member names of the first release', () => {
     await untilTrue('the third peer needs a snapshot', () => events.has('behind 1'));
     await late.install(0);
     expect(late.floor).to.equal(1);
-  });
-});
-
-describe('a replica that joins', () => {
-  afterEach(closeAll);
-
-  it('warns about options that only a founder uses', async () => {
-    const [founder, joining] = await peersOf(2);
-    const options = { id: 1, peers: [founder!], clusterId: 'ours' };
-    await untilAllServe([keep(await startReplica(options))]);
-    const warning = once(process, 'warning');
-    keep(await startReplica({ ...options, join: [founder!.address], peerAddress: joining!.address }));
-    expect((await warning)[0]).to.have.property('code', 'SYNOD_IGNORED_OPTIONS');
-    expect(String(await warning)).to.include('ignores id, peers, clusterId');
   });
 });

@@ -10,6 +10,8 @@ import { isFullRun } from './rounds.js';
 
 const keyCount = 1000;
 const valueBytes = 256;
+/** A history that is still growing would hide whether the log does. */
+const historyLimitBytes = 2 ** 20;
 
 interface Settings {
   readonly putCount: number;
@@ -94,7 +96,7 @@ function growth(samples: readonly Sample[], of: (sample: Sample) => number, what
 
 describe('durability', () => {
   onEachEngine('One replica stays away', ({ engine, observe }) =>
-    ProcessCluster.with({ options: { ...settings.options, engine } }, async (cluster) => {
+    ProcessCluster.with({ options: { ...settings.options, engine, historyLimitBytes } }, async (cluster) => {
       observe(cluster);
       const [stopped, ...running] = [...cluster.ids].reverse() as [number, ...number[]];
       await cluster.kill(stopped);

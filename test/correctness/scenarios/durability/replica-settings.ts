@@ -23,7 +23,10 @@ export interface ReplicaSettings {
 }
 
 /** Options of `startReplica` that tests choose. */
-export interface TunedOptions extends Pick<StartReplicaOptions, 'engine' | 'stateMemoryBytes'> {
+export interface TunedOptions extends Pick<
+  StartReplicaOptions,
+  'engine' | 'stateMemoryBytes' | 'historyLimitBytes'
+> {
   readonly helloIntervalMs?: number;
   readonly logLimitSlots?: number;
   readonly logLimitBytes?: number;

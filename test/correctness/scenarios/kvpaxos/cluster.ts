@@ -15,7 +15,7 @@ export interface KvpaxosClusterOptions extends KeyValueClusterOptions {
   /** Options of every replica. */
   readonly replicaOptions?: Pick<
     StartReplicaOptions,
-    'sessionParameters' | 'helloIntervalMs' | 'roundTimeoutMs'
+    'sessionParameters' | 'helloIntervalMs' | 'roundTimeoutMs' | 'historyLimitBytes'
   >;
 }
 

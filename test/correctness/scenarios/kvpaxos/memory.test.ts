@@ -14,6 +14,9 @@ const valueBytes = 1_000_000;
 /** Twice the size of the current values: one for each key at each server. */
 const allowedGrowthBytes = serverCount * keys * valueBytes * 2;
 
+/** The store of the lab keeps no replaced values. */
+const replicaOptions = { historyLimitBytes: 2 ** 20 };
+
 /** Characters with the codes 1 to 100, as in the lab suite. */
 const randomValue = (random: Random): string => {
   const bytes = Buffer.alloc(valueBytes);
@@ -23,7 +26,7 @@ const randomValue = (random: Random): string => {
 
 describe('kvpaxos', () => {
   scenario(suite, 'server frees Paxos log memory', timeoutMs, ({ random, observe }) =>
-    KvpaxosCluster.with({ serverCount, random }, async (cluster) => {
+    KvpaxosCluster.with({ serverCount, random, replicaOptions }, async (cluster) => {
       observe(cluster);
       const all = cluster.clerk();
       const each = cluster.clerkForEach();
