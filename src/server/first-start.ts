@@ -1,6 +1,6 @@
 // A first start creates an empty store. If the directory has data in a place where a replica does not look, the operator has most
 // likely meant that data, and clients would take the empty store for it. Such a start is refused before it changes anything.
-// A directory that has an identity is never examined, so whatever has opened once keeps opening.
+// A directory that has an identity is never examined, so one that has opened once keeps opening.
 
 import { existsSync, type Dirent } from 'node:fs';
 import { readdir } from 'node:fs/promises';

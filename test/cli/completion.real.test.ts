@@ -20,7 +20,7 @@ describe('synod completion', () => {
   it('completes commands, values and paths in bash', async () => {
     const expected = {
       'synod comp': 'compact completion',
-      './synod member re': 'replace remove',
+      './synod member re': 'reserve replace remove',
       'synod serve --engine p': 'paxos primary-backup',
       'synod serve --engine=o': 'omnipaxos',
       'synod serve --data-dir ': 'dirnames',

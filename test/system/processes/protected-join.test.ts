@@ -119,10 +119,10 @@ describe('a replica that joins a protected cluster', () => {
     const flags = await accessFlags();
     const asRoot = ['--token-file', pathOf('root')];
     const founders = await found(3, flags);
+    await expectRefused(3, 'new', flags);
     expect((await client('member', 'reserve', peerOf(0), ...asRoot)).stderr).to.include(
       'in use by replica 1',
     );
-    await expectRefused(3, 'new', flags);
     await founders[2]?.stop();
     expect(await succeeds('member', 'reserve', peerOf(2), ...asRoot)).to.include('replica 4 ');
     await joiner(2, 'new', flags).printed('stdout', /^replica 4 /);
