@@ -344,8 +344,8 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     this.#state.sessions = new Sessions(this.#options.sessionParameters);
     setVersion(this.#state, latestVersion);
     this.#state.membership = foundersOf(this.#options, nextId);
-    const { sharding, layout, changeover, freeze, ...administration } = this.#state.administration;
-    if (sharding ?? layout ?? changeover ?? freeze) this.#state.administration = administration;
+    const { sharding, layout, changeover, freeze, relays, ...administration } = this.#state.administration;
+    if (sharding ?? layout ?? changeover ?? freeze ?? relays) this.#state.administration = administration;
     if (sharding !== undefined && this.versions !== undefined) {
       configureStore(this.versions, undefined);
       for (const { id, ttlSeconds, share } of this.versions.leases.view().entries())

@@ -160,6 +160,8 @@ describe('a changeover in the replicated state', () => {
       replicaIds: [],
       routes: [{ replicaId: 2, ...route }],
     });
+    driven.state.beginCluster();
+    expect(driven.state.administration.relays).to.equal(undefined);
   });
 
   describe('back to etcd', () => {
