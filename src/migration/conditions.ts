@@ -41,7 +41,7 @@ const needsCredentials =
   "etcd's authentication will apply in Synod once it opens; give --user or --cert of a user with the role root";
 
 const locksClientsOut =
-  "Synod's access file would lock out etcd's clients, which need no user now; restart Synod without --access";
+  "Synod's access file would lock out etcd's clients, which need no user now; run `synod unprotect` unless Synod is already closed for the move, and restart it without --access";
 
 const admitsAnybody =
   'only client certificates protect etcd, and this command has none for Synod, so anybody might read the keys there; start Synod with --client-cert-auth, and give --cert. If etcd admits clients without a certificate, omit --from-cert';
