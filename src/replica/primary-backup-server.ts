@@ -8,7 +8,8 @@ import { Listeners } from '../runtime/events.js';
 import type { Logger } from '../runtime/logger.js';
 import { ampleMemory, type MemoryPlan } from '../runtime/memory-plan.js';
 import type { Random } from '../runtime/random.js';
-import { initialAdministration } from '../state/administration.js';
+import { initialAdministration, missingAccessFile, type Administration } from '../state/administration.js';
+import { initialAuth } from '../state/auth/auth.js';
 import { coversEarlierCopies, decodeResult, encodeResult } from '../state/codec/result-wire.js';
 import { defaultRequestLimits, type SessionParameters } from '../state/limits.js';
 import { KeyValueStateMachine, type ApplyObserver } from '../state/machine.js';
@@ -37,6 +38,8 @@ export interface PrimaryBackupServerOptions {
   readonly viewLink: ViewLink;
   readonly openLink: (server: ServerAddress) => BackupLink;
   readonly sessionParameters: SessionParameters;
+  /** Default false. */
+  readonly hasAccessFile?: boolean;
   readonly pingIntervalMs: number;
   /** Longest timeout of a forward to the backup. */
   readonly roundTimeoutMs: number;
@@ -52,6 +55,11 @@ export interface PrimaryBackupServerOptions {
   /** Called when this server closes itself after a fatal error. */
   readonly onFailure: (error: unknown) => void;
 }
+
+const protectedAdministration: Administration = {
+  ...initialAdministration,
+  auth: { ...initialAuth, isProtected: true },
+};
 
 /**
  * The key/value service on primary/backup. It shares store, sessions and frontend with `Replica`, but has no disk and no
@@ -71,6 +79,7 @@ export class PrimaryBackupServer implements ServiceBackend {
     this.replica = new PrimaryBackupReplica<Result, KeyValueStateMachine>({
       ...options,
       me: serverAddress(address),
+      viewLink: { ping: this.#ping },
       results: { encode: encodeResult, decode: decodeResult, coversEarlierCopies },
       newState: () =>
         new KeyValueStateMachine({
@@ -118,6 +127,19 @@ export class PrimaryBackupServer implements ServiceBackend {
     });
   }
 
+  /** This engine has no replicated users, so the view service records that the cluster is protected. No server serves before it has a view. */
+  readonly #ping: ViewLink['ping'] = async (ping, callOptions) => {
+    const { viewLink, hasAccessFile = false } = this.#options;
+    const state = await viewLink.ping({ ...ping, ...(hasAccessFile && { hasAccessFile }) }, callOptions);
+    if (state.isProtected === true) this.administration = protectedAdministration;
+    return state;
+  };
+
+  get #accessTrouble(): string {
+    const isMissing = this.administration.auth.isProtected === true && this.#options.hasAccessFile !== true;
+    return isMissing ? missingAccessFile : '';
+  }
+
   get queue(): RequestQueue {
     return this.frontend.queue;
   }
@@ -139,7 +161,7 @@ export class PrimaryBackupServer implements ServiceBackend {
   }
 
   readonly membersHash = 0;
-  readonly administration = initialAdministration;
+  administration = initialAdministration;
   readonly requestLimits = defaultRequestLimits;
   readonly space = { limits: undefined, members: [], fullDisks: [] };
   readonly memberOperations = undefined;
@@ -159,7 +181,7 @@ export class PrimaryBackupServer implements ServiceBackend {
   }
 
   get serving(): boolean {
-    return this.#fillsRole && this.readProbe.trouble === '';
+    return this.#fillsRole && this.readProbe.trouble === '' && this.#accessTrouble === '';
   }
 
   /** Whether the primary accepts requests, the backup has the state, or an idle server can pass requests on. */
@@ -203,7 +225,7 @@ export class PrimaryBackupServer implements ServiceBackend {
       storage: undefined,
       agreedCheckpoint: undefined,
       digestChecks: undefined,
-      trouble: unavailableReason || (this.#fillsRole ? this.readProbe.trouble : ''),
+      trouble: this.#accessTrouble || unavailableReason || (this.#fillsRole ? this.readProbe.trouble : ''),
       digest: Buffer.from(state.digest()).toString('hex'),
       view: this.#viewStatus(),
       voters: undefined,

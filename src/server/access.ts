@@ -53,6 +53,7 @@ export async function openAccess(config: NodeConfig): Promise<AccessFor> {
       file,
       tokens && new StoredUsers(replica, tokens, new BcryptPasswords(bcryptCost)),
       config.etcdTrust?.namesUsers,
+      replica,
     );
   };
 }

@@ -114,6 +114,13 @@ export class Node {
     return listenAddresses({ clients, peers });
   }
 
+  /** Empty unless the replica applies other rules than its access file has. */
+  get accessTrouble(): string {
+    return this.#access?.file?.isOutdated === true
+      ? 'an access file that is invalid or unreadable was ignored, so the previous rules apply; see the log'
+      : '';
+  }
+
   /** Closes the replica before the listeners, so that the requests in progress still get a response. */
   async close(closeReplica: () => Promise<void> | undefined): Promise<void> {
     this.#stopHealth?.();

@@ -55,6 +55,7 @@ const nodeNames: Names<NodeOptions> = {
   tls: tlsNames,
   peerTls: tlsNames,
   access: true,
+  insecure: true,
   roundTimeoutMs: true,
   tracing: { endpoint: true, ratio: true } satisfies Names<TracingOptions>,
   logger: true,
@@ -124,6 +125,7 @@ export const primaryBackupNames: Names<StartPrimaryBackupOptions> = {
 
 export const standalonePeerNames: Names<StandalonePeerOptions> = {
   ...incomingCallNames,
+  insecure: true,
   peers: true,
   me: true,
   clusterId: true,

@@ -5,6 +5,7 @@ import type { Logger } from '../runtime/logger.js';
 import type { SessionParameters } from '../state/limits.js';
 import type { Disk } from '../storage/disk.js';
 import type { BackupOptions } from '../backup/schedule.js';
+import type { ExposureOptions } from './exposure.js';
 import type { IncomingCallOptions } from './interceptors/option.js';
 import type { MemberOption } from '../bootstrap/members.js';
 import type { TracingOptions } from './monitoring/monitoring.js';
@@ -12,7 +13,7 @@ import type { TlsOptions } from './tls.js';
 import type { TrailOptions } from './trail.js';
 
 /** Options that apply with every engine. */
-export interface NodeOptions extends TlsOptions, IncomingCallOptions {
+export interface NodeOptions extends TlsOptions, IncomingCallOptions, ExposureOptions {
   /** File with the rights of clients, which is read again when it changes. Default: every client may do everything. */
   readonly access?: string;
   /** Timeout of a request to a peer; default 1,000. */

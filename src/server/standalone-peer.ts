@@ -11,13 +11,14 @@ import type { Disk } from '../storage/disk.js';
 import type { Journal } from '../storage/journal.js';
 import type { LogRecord } from '../storage/wal/record.js';
 import type { RecoveredLog } from '../storage/wal/write-ahead-log.js';
+import { refuseExposure, type ExposureOptions } from './exposure.js';
 import { serverFactory, type IncomingCallOptions } from './interceptors/option.js';
 import { checkMembers, type MemberOption } from '../bootstrap/members.js';
 import { openPeerChannel } from './peer-channel.js';
 import { openStorage, type ReplicaStorage } from './storage.js';
 
 /** Options of a Paxos or OmniPaxos peer without the key/value service. */
-export interface StandalonePeerOptions extends IncomingCallOptions {
+export interface StandalonePeerOptions extends IncomingCallOptions, ExposureOptions {
   /** All members, this peer included. */
   readonly peers: readonly MemberOption[];
   /** This peer's own id. */
@@ -81,6 +82,11 @@ export async function startStandalonePeer<Peer extends ClosablePeer>(
 ): Promise<RunningStandalonePeer<Peer>> {
   const members = checkMembers(options.peers, options.me);
   const me = replicaId(options.me);
+  const own = members.filter(({ id }) => id === me);
+  refuseExposure(
+    own.map(({ address }) => ({ address, option: undefined })),
+    options,
+  );
   const newServer = await serverFactory(options);
   let peer: Peer | undefined;
   let hasFailed = false;

@@ -10,6 +10,7 @@ import { MemoryPlan } from '../runtime/memory-plan.js';
 import { peerAddressBeside } from './addresses.js';
 import { primaryBackupConfig, type PrimaryBackupConfig } from './config.js';
 import { eitherLink } from './deprecated/single-address.js';
+import { plainListeners, refuseExposure } from './exposure.js';
 import { isProtected } from './listeners.js';
 import { Node } from './node.js';
 import { checkNames, primaryBackupNames } from './option-names.js';
@@ -28,7 +29,9 @@ export type { StartPrimaryBackupOptions };
  */
 export async function startPrimaryBackup(options: StartPrimaryBackupOptions): Promise<RunningReplica> {
   checkNames(options, primaryBackupNames);
-  return runPrimaryBackup(primaryBackupConfig(options));
+  const config = primaryBackupConfig(options);
+  refuseExposure(plainListeners(config), options);
+  return runPrimaryBackup(config);
 }
 
 /** Like `startPrimaryBackup`, with a configuration that is already validated. */
@@ -45,6 +48,7 @@ export async function runPrimaryBackup(config: PrimaryBackupConfig): Promise<Run
     viewLink: viewLink(viewChannel),
     openLink: (server) => linkTo(server, config, node),
     sessionParameters: config.sessionParameters,
+    hasAccessFile: config.access !== undefined,
     pingIntervalMs,
     roundTimeoutMs: config.roundTimeoutMs,
     memoryPlan: new MemoryPlan(usableHeapBytes(), memoryLimitBytes()),

@@ -16,6 +16,7 @@ import { routeOf } from './relay.js';
 import { defaultEngine, defaultTrailBytes } from '../bootstrap/defaults.js';
 import { withKnownAddresses } from './deprecated/single-address.js';
 import { engineNamed } from '../bootstrap/engines.js';
+import { plainListeners, refuseExposure } from './exposure.js';
 import { warnOfMissingFounders } from './founders.js';
 import { joinCluster, searchMembers } from './join.js';
 import { moveWhenRaised } from './member-move.js';
@@ -46,7 +47,9 @@ export type { JoinClusterOptions, SingleReplicaOptions, StartReplicaOptions };
 export async function startReplica(
   options: StartReplicaOptions | JoinClusterOptions | SingleReplicaOptions = {},
 ): Promise<RunningReplica> {
-  return runReplica(replicaConfig(hasCluster(options) ? options : alone(options)));
+  const config = replicaConfig(hasCluster(options) ? options : alone(options));
+  refuseExposure(plainListeners(config), options);
+  return runReplica(config);
 }
 
 /** An option that is present but undefined is a mistake, and must not start a separate cluster. */
@@ -142,7 +145,8 @@ export async function runReplica(config: ReplicaConfig): Promise<VotingReplica> 
     const trailWriter = replica.trail?.writer;
     const trailTrouble = (): string =>
       trailWriter?.isFailing === true ? 'the audit trail cannot be written; check its directory' : '';
-    replica.warning = () => [node.monitoring.backups?.trouble, trailTrouble()].filter(Boolean).join(', and ');
+    replica.warning = () =>
+      [node.monitoring.backups?.trouble, trailTrouble(), node.accessTrouble].filter(Boolean).join(', and ');
     backingUp = node.monitoring.backups?.run(closing.signal);
     if (lacksAccessFile) reportMissingFile(replica, logger);
     else void recordProtection(replica, realClock, closing.signal);

@@ -8,6 +8,7 @@ import { formatAddress, parseAddress } from '../rpc/address.js';
 import { silentLogger, type Logger } from '../runtime/logger.js';
 import { limitConnections } from './connection-limit.js';
 import { defaultDeadPings, defaultPingIntervalMs } from '../bootstrap/defaults.js';
+import { refuseExposure, type ExposureOptions } from './exposure.js';
 import { serverFactory, type IncomingCallOptions } from './interceptors/option.js';
 import { checkPositive, OptionsError } from '../bootstrap/members.js';
 import { checkNames, incomingCallNames, tlsNames, type Names } from './option-names.js';
@@ -15,7 +16,7 @@ import { closeGraceMs, handlerHooks } from './services/client-services.js';
 import { serveOperatorServices } from './services/operator-services.js';
 import { clientListenerTls, fromReplicasOnly, type ServerTls } from './tls.js';
 
-export interface StartViewServiceOptions extends IncomingCallOptions {
+export interface StartViewServiceOptions extends IncomingCallOptions, ExposureOptions {
   /** The address to listen on: `HOST:PORT`, `[V6]:PORT` or `unix:/PATH`. */
   readonly address: string;
   /** Expected interval between the pings of a server; default 100. */
@@ -31,6 +32,7 @@ export interface StartViewServiceOptions extends IncomingCallOptions {
 const optionNames: Names<StartViewServiceOptions> = {
   ...incomingCallNames,
   address: true,
+  insecure: true,
   pingIntervalMs: true,
   deadPings: true,
   tls: tlsNames,
@@ -67,6 +69,7 @@ export interface RunningViewService {
  */
 export async function startViewService(options: StartViewServiceOptions): Promise<RunningViewService> {
   checkNames(options, optionNames);
+  if (options.tls === undefined) refuseExposure([{ address: options.address, option: 'tls' }], options);
   const logger = options.logger ?? silentLogger;
   const views = new ViewServer({
     incarnation: viewServiceIncarnation(realRandom.hex(32)),

@@ -1,7 +1,7 @@
 import { CallError } from '../../rpc/call-error.js';
 import { certificateName } from '../../rpc/certificate-name.js';
 import { loginKey } from '../../rpc/metadata.js';
-import { missingAccessFile, needsAccessFile } from '../../state/administration.js';
+import { missingAccessFile, needsAccessFile, type Administration } from '../../state/administration.js';
 import { everyKey } from '../../state/mvcc/key-range.js';
 import type { MethodContext } from '../call/context.js';
 import { FinalError } from '../call/errors.js';
@@ -45,9 +45,12 @@ export class AccessControl {
   readonly #lookups = new Map<string, TokenLookup>();
 
   constructor(
-    readonly file: Pick<AccessFile, 'policy' | 'watch' | 'close'> | undefined,
+    readonly file:
+      | (Pick<AccessFile, 'policy' | 'watch' | 'close'> & { readonly isOutdated?: boolean })
+      | undefined,
     readonly stored?: StoredUsers,
     private readonly usesCertificates = true,
+    private readonly cluster: { readonly administration: Administration } | undefined = stored?.replica,
   ) {}
 
   /** While false, every client may do everything. */
@@ -58,9 +61,7 @@ export class AccessControl {
   /** While true, no client is a user. */
   get lacksFile(): boolean {
     return (
-      this.file === undefined &&
-      this.stored !== undefined &&
-      needsAccessFile(this.stored.replica.administration)
+      this.file === undefined && this.cluster !== undefined && needsAccessFile(this.cluster.administration)
     );
   }
 

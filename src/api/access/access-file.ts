@@ -30,6 +30,8 @@ function policyOf(text: string): Policy {
  */
 export class AccessFile {
   policy: Policy;
+  /** Whether the last version was ignored. A user who was removed in it still has access. */
+  isOutdated = false;
   /** The text that was read last, valid or not. Undefined if the file could not be read. */
   private text: string | undefined;
   private timer: NodeJS.Timeout | undefined;
@@ -66,8 +68,10 @@ export class AccessFile {
       this.text = decodeText(await readFile(this.path));
       if (this.text === before) return;
       this.policy = policyOf(this.text);
+      this.isOutdated = false;
       this.logger.info('access-changed', 'reloaded the access file', { path: this.path });
     } catch (error) {
+      this.isOutdated = true;
       // Reported once for each version.
       if (this.text === before) return;
       const { message } = new AccessFileError(this.path, error);

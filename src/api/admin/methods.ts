@@ -12,8 +12,6 @@ import { replicaId, type ReplicaId } from '../../replicated-log/ids.js';
 import { chunkToWire } from '../../replicated-log/wire.js';
 import { CallError } from '../../rpc/call-error.js';
 import { parseField } from '../../rpc/decoding.js';
-import { everyKey } from '../../state/mvcc/key-range.js';
-import { rightsOf } from '../call/call.js';
 import { callerOf } from '../call/caller.js';
 import type { Traits } from '../call/context.js';
 import { checkCopyAccess } from '../call/permissions.js';
@@ -75,7 +73,7 @@ export function adminMethods(
 
 /** The method of `InspectService`. Any user may call it, because the status contains no keys and no values. */
 export const statusMethod = (status: (request: GetStatusRequest) => GetStatusResponse): Method =>
-  unary(inspection.getStatus, { permission: 'user' }, (request, call) => {
-    const readsAll = rightsOf(call)?.user().read.covers(everyKey) ?? true;
+  unary(inspection.getStatus, { permission: 'user', worksWithoutAccessFile: true }, (request, call) => {
+    const readsAll = call.access?.readsAllKeys(call) ?? true;
     return readsAll ? status(request) : { ...status(request), keyCount: 0, keyCountHidden: true };
   });

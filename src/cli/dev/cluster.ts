@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { realClock } from '../../nodejs/clock.js';
 import { CommandFailure, exitCodes, type FailureKind } from '../errors.js';
+import { peerAddressOf } from '../../server/addresses.js';
 import { StatusClient } from '../../status/client.js';
 import type { DevPlan, SparePlan } from './plan.js';
 import { ServerProcess } from './server-process.js';
@@ -87,7 +88,7 @@ export class DevCluster {
   async waitUntilReady(signal: AbortSignal): Promise<boolean> {
     const replicas = this.#replicas.map(({ process }) => ({
       process,
-      client: new StatusClient(process.address, this.#options.plan.credentials),
+      client: new StatusClient(peerAddressOf(process.address), this.#options.plan.peerCredentials),
     }));
     try {
       while (!signal.aborted) {

@@ -33,6 +33,7 @@ export interface DevFlags extends RetentionFlags {
   readonly inMemory?: boolean;
   readonly rebuild?: number;
   readonly tls?: boolean;
+  readonly access?: string;
   readonly logLevel: LogLevel;
 }
 

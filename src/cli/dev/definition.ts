@@ -4,6 +4,7 @@ import {
   defaultDirectory,
   defaultReplicaCount,
   engineOption,
+  fileOption,
   integer,
   logLevelOption,
   parseId,
@@ -43,6 +44,10 @@ export const devDefinition = (): CommandDefinition => ({
     dataDirOption('directory for the data of all replicas').default(defaultDirectory).conflicts('inMemory'),
     inMemoryOption(),
     new Option('--tls', 'encrypt and authenticate all connections, with certificates in the data directory'),
+    fileOption('--access', 'file of users and their permissions, for all replicas').conflicts([
+      'spares',
+      'groups',
+    ]),
     valueOption(
       '--rebuild <id>',
       'start this replica with a quarantined data directory: keep its votes and fetch the state from peers',

@@ -27,6 +27,8 @@ export interface DevPlan {
   readonly viewService: ViewServicePlan | undefined;
   /** For status requests. */
   readonly credentials: ClientCredentials;
+  /** For the status at a peer address, which needs no user. */
+  readonly peerCredentials: ClientCredentials;
   readonly pageTls: DevTls['page'] | undefined;
   /** Returns `serve` with the flags of a replica. */
   readonly serveCommandLine: (id: number, start: 'first' | 'restart') => readonly string[];
@@ -68,6 +70,7 @@ export interface VotingPlanOptions extends RetentionFlags {
   /** The id of a replica to start with `--rebuild`. */
   readonly rebuild: number | undefined;
   readonly tls?: DevTls | undefined;
+  readonly access?: string | undefined;
 }
 
 export function votingPlan(options: VotingPlanOptions): DevPlan {
@@ -82,6 +85,7 @@ export function votingPlan(options: VotingPlanOptions): DevPlan {
     })),
     viewService: undefined,
     credentials: tls?.credentials ?? {},
+    peerCredentials: tls?.peerCredentials ?? {},
     pageTls: tls?.page,
     serveCommandLine: (id, start) => [
       ...['serve', ...serveFlags(options, id)],
@@ -139,6 +143,7 @@ const processFlags = (
     electionTimeout,
     logLevel,
     tls,
+    access,
     autoCompactionRetention,
     autoCompactionMode = 'periodic',
   }: VotingPlanOptions,
@@ -150,7 +155,10 @@ const processFlags = (
     ? []
     : ['--auto-compaction-retention', autoCompactionRetention, '--auto-compaction-mode', autoCompactionMode]),
   ...(tls?.serveFlags ?? []),
+  ...accessFlags(access),
 ];
+
+const accessFlags = (file: string | undefined): string[] => (file === undefined ? [] : ['--access', file]);
 
 /** The flag that client commands need to find the cluster; empty at the default addresses. */
 function endpointsFlag(addresses: readonly string[]): string {
@@ -172,6 +180,7 @@ export interface PrimaryBackupPlanOptions {
   readonly deadPings: number;
   readonly logLevel: LogLevel;
   readonly tls?: DevTls | undefined;
+  readonly access?: string | undefined;
 }
 
 /** @throws CommandFailure if there is no port for the view service */
@@ -182,6 +191,7 @@ export function primaryBackupPlan({
   deadPings,
   logLevel,
   tls,
+  access,
 }: PrimaryBackupPlanOptions): DevPlan {
   if (port === 1) {
     throw wrongUsage(
@@ -195,6 +205,7 @@ export function primaryBackupPlan({
     addresses,
     spares: [],
     credentials: tls?.credentials ?? {},
+    peerCredentials: tls?.peerCredentials ?? {},
     viewService: {
       address: viewService,
       commandLine: [
@@ -207,6 +218,7 @@ export function primaryBackupPlan({
       ...['serve', '--engine', 'primary-backup', '--id', String(id)],
       ...['--view-service', viewService, '--address', addresses[id - 1] ?? '', ...common],
       ...(tls?.serveFlags ?? []),
+      ...accessFlags(access),
     ],
     mayRestart: true,
     majority: undefined,
@@ -252,6 +264,7 @@ export interface DevTls {
   readonly page: ServerTls;
   /** Those of a client. */
   readonly credentials: ClientCredentials;
+  readonly peerCredentials: ClientCredentials;
   /** The shell command that makes them the defaults of client commands. */
   readonly clientSetup: string;
 }
@@ -278,6 +291,7 @@ export async function issueDevCertificates(directory: string): Promise<DevTls> {
     serveFlags: [...forClients, ...forPeers],
     page: { cert: file('server.crt'), key: file('server.key'), ca },
     credentials: { tls },
+    peerCredentials: { tls: { ca, cert: file('peer.crt'), key: file('peer.key') } },
     clientSetup: `export SYNOD_CA=${quoted(tls.ca)} SYNOD_CERT=${quoted(tls.cert)} SYNOD_KEY=${quoted(tls.key)}`,
   };
 }

@@ -7,6 +7,7 @@ import {
   type NodeConfig,
   type ReplicaConfig,
 } from '../../server/config.js';
+import { plainListeners } from '../../server/exposure.js';
 import { defaultEngine } from '../../bootstrap/defaults.js';
 import { OptionsError, type MemberOption } from '../../bootstrap/members.js';
 import type { RunningReplica } from '../../server/services/client-services.js';
@@ -21,14 +22,7 @@ import type { ReadPath } from './flags.js';
 import { linkSwitch } from './link-switch.js';
 import { compactionPolicyOf, type RetentionFlags } from './retention.js';
 import { runServer, type ServerDefinition } from './run-server.js';
-import {
-  checkExposure,
-  peerTls,
-  plainListeners,
-  serverTls,
-  type PeerTlsFlags,
-  type ServerTlsFlags,
-} from './security.js';
+import { checkExposure, peerTls, serverTls, type PeerTlsFlags, type ServerTlsFlags } from './security.js';
 import { replicaLine, serverLine } from './startup-lines.js';
 import { replicaReadiness } from './systemd.js';
 import { waitForCertificates } from '../../server/tls.js';

@@ -1,6 +1,4 @@
-import { isLoopback, parseAddress } from '../../rpc/address.js';
-import type { NodeConfig } from '../../server/config.js';
-import { listenAddresses } from '../../server/listeners.js';
+import { exposureText, isExposed, type ExposureOptions, type PlainListener } from '../../server/exposure.js';
 import { OptionsError } from '../../bootstrap/members.js';
 import type { PeerTls, ServerTls } from '../../server/tls.js';
 import type { Terminal } from '../terminal.js';
@@ -10,8 +8,6 @@ export interface ServerTlsFlags {
   readonly tlsKey?: string;
   readonly tlsCa?: string;
 }
-
-export const clientTlsRemedy = '--tls-cert, --tls-key and --tls-ca';
 
 export interface PeerTlsFlags {
   readonly peerTlsCert?: string;
@@ -40,23 +36,10 @@ export function peerTls({
   );
 }
 
-/** A listener without TLS. */
-export interface PlainListener {
-  readonly address: string;
-  /** The flags that would enable TLS. */
-  readonly remedy: string;
-}
-
-export function plainListeners(config: NodeConfig): PlainListener[] {
-  const { listen, peerListen } = listenAddresses(config.listeners);
-  const plain = [
-    ...(config.tls ? [] : [{ address: listen, remedy: clientTlsRemedy }]),
-    ...(config.peerTls
-      ? []
-      : [{ address: peerListen, remedy: '--peer-tls-cert, --peer-tls-key and --peer-tls-ca' }]),
-  ];
-  return listen === peerListen ? plain.slice(0, 1) : plain;
-}
+const tlsFlags = {
+  tls: '--tls-cert, --tls-key and --tls-ca',
+  peerTls: '--peer-tls-cert, --peer-tls-key and --peer-tls-ca',
+} as const;
 
 /**
  * Refuses to listen without TLS where other machines can connect. With `--insecure`, only warns.
@@ -64,16 +47,15 @@ export function plainListeners(config: NodeConfig): PlainListener[] {
  */
 export function checkExposure(
   listeners: readonly PlainListener[],
-  { insecure }: { readonly insecure?: boolean },
+  { insecure }: ExposureOptions,
   terminal: Terminal,
 ): void {
-  for (const { address, remedy } of listeners) {
-    if (isLoopback(parseAddress(address))) continue;
-    const problem = `${address} can be reached from other machines, and connections are not encrypted or authenticated`;
+  for (const listener of listeners.filter(isExposed)) {
+    const problem = exposureText(listener);
     if (insecure) terminal.note(`warning: ${problem}`);
     else
       throw new OptionsError(
-        `${problem}; set ${remedy} (synod certs issues certificates), or accept this with --insecure`,
+        `${problem}; set ${tlsFlags[listener.option ?? 'tls']} (synod certs issues certificates), or accept this with --insecure`,
       );
   }
 }

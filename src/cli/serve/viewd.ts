@@ -3,7 +3,7 @@ import type { ExitCode } from '../errors.js';
 import { pinoLogger, type LogLevel } from '../logger.js';
 import type { Terminal } from '../terminal.js';
 import { runServer } from './run-server.js';
-import { checkExposure, clientTlsRemedy, serverTls, type ServerTlsFlags } from './security.js';
+import { checkExposure, serverTls, type ServerTlsFlags } from './security.js';
 import { viewServiceLine } from './startup-lines.js';
 import { waitForCertificates } from '../../server/tls.js';
 
@@ -25,12 +25,13 @@ export function viewdCommand(flags: ViewdFlags, terminal: Terminal): Promise<Exi
       logger,
       start: async () => {
         const tls = serverTls(flags);
-        const plain = tls === undefined ? [{ address: flags.listen, remedy: clientTlsRemedy }] : [];
+        const plain = tls === undefined ? [{ address: flags.listen, option: 'tls' as const }] : [];
         checkExposure(plain, flags, terminal);
         await waitForCertificates({ tls }, logger);
         const server = await startViewService({
           address: flags.listen,
           ...(tls && { tls }),
+          insecure: flags.insecure === true,
           pingIntervalMs: flags.pingInterval,
           deadPings: flags.deadPings,
           logger,

@@ -170,6 +170,8 @@ async function restoreAll(
   return restored;
 }
 
+const accessFlag = (isNeeded: boolean): string => (isNeeded ? ' --access FILE' : '');
+
 /** The directories to create. */
 interface Target {
   readonly peers: readonly MemberOption[];
@@ -195,7 +197,7 @@ function targetOf({ dataDir, id, peers, replicas, port, at, atRevision }: Restor
       })),
       layout: { replicas, port },
       next: ({ needsAccessFile }) =>
-        `start the cluster with:\n  ${needsAccessFile ? 'SYNOD_ACCESS=FILE ' : ''}${ownCommand()} dev --data-dir ${dataDir} --replicas ${replicas} --port ${port}`,
+        `start the cluster with:\n  ${ownCommand()} dev --data-dir ${dataDir} --replicas ${replicas} --port ${port}${accessFlag(needsAccessFile)}`,
     };
   }
   if (id === undefined || peers === undefined) {
@@ -209,6 +211,6 @@ function targetOf({ dataDir, id, peers, replicas, port, at, atRevision }: Restor
     next: ({ clusterId, needsAccessFile }) =>
       `${(at ?? atRevision) === undefined ? 'restore the other replicas from the same file and with the same --bump-revision; ' : ''}start this one without --join, and with the flags below in place of its old ones. ` +
       'They are not complete: keep all its other settings, such as those of TLS, client addresses and backups:\n' +
-      `  ${ownCommand()} serve --id ${id} --peers ${list} --cluster-id ${clusterId} --data-dir ${dataDir}${needsAccessFile ? ' --access FILE' : ''}`,
+      `  ${ownCommand()} serve --id ${id} --peers ${list} --cluster-id ${clusterId} --data-dir ${dataDir}${accessFlag(needsAccessFile)}`,
   };
 }

@@ -8,6 +8,7 @@ import type { Ping, View } from './view-state-machine.js';
 export interface ServerPing extends Ping {
   /** The view service process that the server's view came from; undefined before the first view. */
   readonly viewService: ViewServiceIncarnation | undefined;
+  readonly hasAccessFile?: true;
 }
 
 /** The view service's response to a ping. */
@@ -19,6 +20,8 @@ export interface ViewState {
   readonly viewService: ViewServiceIncarnation;
   /** Why no next view can start although one is needed; empty otherwise. */
   readonly unavailableReason: string;
+  /** Absent unless a server with an access file has pinged. */
+  readonly isProtected?: true;
 }
 
 /** Identifies the sender of a request between servers, and its view. */

@@ -19,6 +19,7 @@ export class ViewServer {
   readonly #views: ViewStateMachine;
   #timer: Timer | undefined;
   #loggedReason = '';
+  #isProtected = false;
 
   constructor(options: ViewServerOptions) {
     this.#options = options;
@@ -33,6 +34,7 @@ export class ViewServer {
       isBackupReady,
       viewService: this.#options.incarnation,
       unavailableReason,
+      ...(this.#isProtected && { isProtected: true }),
     };
   }
 
@@ -53,6 +55,7 @@ export class ViewServer {
   handlePing(ping: ServerPing): ViewState {
     const isOurs = ping.viewService === undefined || ping.viewService === this.#options.incarnation;
     if (isOurs) this.#changed(() => this.#views.ping(ping));
+    this.#isProtected ||= isOurs && ping.hasAccessFile === true;
     return this.state;
   }
 

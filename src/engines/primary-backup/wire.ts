@@ -25,6 +25,7 @@ export const pingFromWire = (message: PingRequest): ServerPing => ({
     message.viewServiceIncarnation === ''
       ? undefined
       : viewServiceIncarnation(message.viewServiceIncarnation),
+  ...(message.hasAccessFile === true && { hasAccessFile: true }),
 });
 
 export const pingToWire = (ping: ServerPing): PingRequest => ({
@@ -32,6 +33,7 @@ export const pingToWire = (ping: ServerPing): PingRequest => ({
   viewNumber: ping.viewNumber,
   serverIncarnation: ping.incarnation ?? '',
   viewServiceIncarnation: ping.viewService ?? '',
+  hasAccessFile: ping.hasAccessFile,
 });
 
 const viewToWire = ({ viewNumber, primary, backup }: View): ViewMessage => ({
@@ -67,6 +69,7 @@ export const viewStateToWire = ({
   backupReady: is.isBackupReady,
   incarnation: viewService,
   trouble: unavailableReason,
+  isProtected: is.isProtected,
 });
 
 export const viewStateFromWire = (message: PingResponse): ViewState => ({
@@ -75,6 +78,7 @@ export const viewStateFromWire = (message: PingResponse): ViewState => ({
   isBackupReady: message.backupReady,
   viewService: viewServiceIncarnation(message.incarnation),
   unavailableReason: message.trouble,
+  ...(message.isProtected === true && { isProtected: true }),
 });
 
 export const viewResponseToWire = (

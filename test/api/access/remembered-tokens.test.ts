@@ -4,7 +4,6 @@ import { hashToken, Policy, type User } from '../../../src/api/access/policy.js'
 import type { StoredUsers } from '../../../src/api/access/stored-users.js';
 import { Unidentified } from '../../../src/api/access/unidentified.js';
 import { metadataOf } from '../../../src/rpc/metadata.js';
-import { initialAdministration } from '../../../src/state/administration.js';
 import { initialAuth } from '../../../src/state/auth/auth.js';
 import { KeySet } from '../../../src/state/auth/key-set.js';
 
@@ -28,7 +27,6 @@ describe('a token that comes with many calls', () => {
     };
     const access = new AccessControl(undefined, {
       auth: { ...initialAuth, isEnabled: true },
-      replica: { administration: initialAdministration },
       finderOf,
     } as unknown as StoredUsers);
     for (isValid of [false, true, true, true, false])

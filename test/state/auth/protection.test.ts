@@ -36,12 +36,12 @@ describe('the mark of an access file', () => {
     const apply = (kind: ShardCommand['kind']) => driven.apply({ kind: 'shard', command: { kind } });
     const auth = { ...initialAuth, revision: 2, isProtected: true } as const;
     const administration = Buffer.from(encodeAdministration({ ...initialAdministration, auth, fence: 1 }));
-    const map = firstMap({
+    const groups = [1, 2].map((number) => ({
       ...Group.decode(Buffer.alloc(0)),
-      number: 1,
-      clusterId: 'root',
-      peerAddresses: ['a:1'],
-    });
+      number,
+      clusterId: `${number}`,
+    }));
+    const map = { ...firstMap(groups[0]!), groups };
     const copy = { $case: 'copy', value: { group: 2, map, administration, revision: 1 } } as const;
     apply({ $case: 'enrol', value: 'root' });
     apply(copy);

@@ -1,7 +1,8 @@
 import { expect } from 'chai';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { AuthService, KVService, type WatchResponse } from '../../../gen/etcdserverpb/rpc.js';
+import { AuthService, ClusterService, KVService, type WatchResponse } from '../../../gen/etcdserverpb/rpc.js';
+import { KVServiceService } from '../../../gen/synod/kv/v1/kv.js';
 import { hashToken } from '../../../src/api/access/policy.js';
 import { peerAddressOf } from '../../../src/server/addresses.js';
 import { EtcdClient, failure, put, range } from '../../api/etcd/etcd-client.js';
@@ -11,6 +12,7 @@ import { hangLimitMs } from '../../support/run-settings.js';
 import { until } from '../../support/until.js';
 import { callAt, enableAuth, loggedIn, shopRange, tokenOf } from '../../support/users.js';
 import { killCommands, runCommand, RunningCommand } from './command.js';
+import { noDeadPings } from './primary-backup.js';
 import { temporaryDirectory, type TemporaryDirectory } from './temporary-directory.js';
 
 const remedy = 'restart it with --access FILE';
@@ -104,6 +106,7 @@ describe('a protected cluster', () => {
       summary: { severity: string; detail: string };
     };
     expect(status.summary.severity).to.equal('warning');
+    expect(status.summary.detail).to.include(remedy);
 
     // The replica still votes, and clients fail over from it.
     await running.get(2)!.stop();
@@ -119,6 +122,73 @@ describe('a protected cluster', () => {
 
     await launch(2, peers, access);
     await untilHealth(3, remedy);
+  });
+
+  it('serves no client at a replica that joins without the access file', async () => {
+    await startAlone(access);
+    await asOperator(1, 'put', 'secret', 'value');
+    await untilMarked(1);
+    await callAt(at(1), 'operator-token')(ClusterService.memberAdd, {
+      peerURLs: [`http://${peerAddressOf(at(2))}`],
+      isLearner: true,
+    });
+    const joiner = new RunningCommand([
+      'serve',
+      '--join',
+      peerAddressOf(at(1)),
+      '--listen',
+      at(2),
+      '--data-dir',
+      pathOf('new'),
+    ]);
+    await joiner.printed('stdout', /\n/);
+    expect(await anonymousRead(2)).to.include(remedy);
+  });
+
+  it('serves no client at a server of primary-backup that lacks the access file', async () => {
+    expect((await runCommand(['certs', pathOf('tls')])).exit).to.equal(0);
+    const tls = (flag: string, name: string) =>
+      Object.entries({ cert: `${name}.crt`, key: `${name}.key`, ca: 'ca.crt' }).flatMap(([part, file]) => [
+        `${flag}-${part}`,
+        pathOf(`tls/${file}`),
+      ]);
+    await new RunningCommand(['viewd', '--listen', at(3), ...noDeadPings, ...tls('--tls', 'server')]).printed(
+      'stdout',
+      /\n/,
+    );
+    const server = (id: number, flags: string[]) =>
+      new RunningCommand([
+        'serve',
+        '--engine',
+        'primary-backup',
+        '--view-service',
+        at(3),
+        '--address',
+        at(id),
+        ...tls('--peer-tls', 'peer'),
+        ...flags,
+      ]).printed('stdout', /\n/);
+    await server(1, access);
+    expect((await asOperator(1, 'put', 'secret', 'value')).exitCode).to.equal(0);
+    await server(2, []);
+    const outcome = await until('the backup decides a read', hangLimitMs, async () => {
+      const text = await failure(callAt(at(2))(KVServiceService.get, { key: 'secret' }));
+      return text === 'no error' || text.includes(remedy) ? text : undefined;
+    });
+    expect(outcome).to.include(remedy);
+    await untilHealth(2, remedy);
+  });
+
+  it('shows in its status that a new version of the access file does not apply', async () => {
+    await startAlone(access);
+    const untilStatus = (text: string) =>
+      until(`the status has ${text}`, hangLimitMs, async () => {
+        return (await asOperator(1, 'status', '--json')).stdout.includes(text) || undefined;
+      });
+    await writeFile(pathOf('access.json'), '{');
+    await untilStatus('the previous rules apply');
+    await writeAccessFile('access.json', 'operator-token');
+    await untilStatus('No action is needed');
   });
 
   for (const format of ['synod', 'etcd'])
@@ -139,6 +209,18 @@ describe('a protected cluster', () => {
       await startAlone([...cluster, ...(await writeAccessFile('new.json', 'new-token'))], 'restored');
       expect((await asOperator(1, 'get', 'secret')).stdout).to.equal('value\n');
     });
+
+  it('is restored for synod dev, which becomes ready with a file', async () => {
+    await startAlone(access);
+    await asOperator(1, 'put', 'secret', 'value');
+    await untilMarked(1);
+    await asOperator(1, 'snapshot', 'save', pathOf('backup'));
+    const place = ['--data-dir', pathOf('dev'), '--replicas', '1', '--port', at(3).split(':')[1]!];
+    const { stderr } = await runCommand(['snapshot', 'restore', pathOf('backup'), ...place]);
+    expect(stderr).to.include(`dev ${place.join(' ')} --access FILE`);
+    await new RunningCommand(['dev', ...place, ...access]).printed('stdout', /ready/);
+    expect((await asOperator(3, 'get', 'secret')).stdout).to.equal('value\n');
+  });
 
   it('needs no file once it has stored users, and opens when root disables them', async () => {
     await startAlone(access);

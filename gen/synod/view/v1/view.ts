@@ -57,6 +57,8 @@ export interface PingRequest {
    * first view. The view service ignores pings with another incarnation.
    */
   viewServiceIncarnation: string;
+  /** Absent unless the server has an access file. */
+  hasAccessFile?: boolean | undefined;
 }
 
 export interface PingResponse {
@@ -77,6 +79,11 @@ export interface PingResponse {
    * be promoted.
    */
   backupReady: boolean;
+  /**
+   * Absent unless a server with an access file has pinged. A server without one then
+   * serves no client.
+   */
+  isProtected?: boolean | undefined;
 }
 
 export interface GetViewRequest {
@@ -176,7 +183,7 @@ export const View: MessageFns<View> = {
 };
 
 function createBasePingRequest(): PingRequest {
-  return { server: "", viewNumber: 0, serverIncarnation: "", viewServiceIncarnation: "" };
+  return { server: "", viewNumber: 0, serverIncarnation: "", viewServiceIncarnation: "", hasAccessFile: undefined };
 }
 
 export const PingRequest: MessageFns<PingRequest> = {
@@ -192,6 +199,9 @@ export const PingRequest: MessageFns<PingRequest> = {
     }
     if (message.viewServiceIncarnation !== "") {
       writer.uint32(34).string(message.viewServiceIncarnation);
+    }
+    if (message.hasAccessFile !== undefined) {
+      writer.uint32(40).bool(message.hasAccessFile);
     }
     return writer;
   },
@@ -241,6 +251,14 @@ export const PingRequest: MessageFns<PingRequest> = {
             message.viewServiceIncarnation = reader.string();
             continue;
           }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.hasAccessFile = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -255,7 +273,14 @@ export const PingRequest: MessageFns<PingRequest> = {
 };
 
 function createBasePingResponse(): PingResponse {
-  return { view: undefined, acknowledged: false, incarnation: "", trouble: "", backupReady: false };
+  return {
+    view: undefined,
+    acknowledged: false,
+    incarnation: "",
+    trouble: "",
+    backupReady: false,
+    isProtected: undefined,
+  };
 }
 
 export const PingResponse: MessageFns<PingResponse> = {
@@ -274,6 +299,9 @@ export const PingResponse: MessageFns<PingResponse> = {
     }
     if (message.backupReady !== false) {
       writer.uint32(40).bool(message.backupReady);
+    }
+    if (message.isProtected !== undefined) {
+      writer.uint32(48).bool(message.isProtected);
     }
     return writer;
   },
@@ -329,6 +357,14 @@ export const PingResponse: MessageFns<PingResponse> = {
             }
 
             message.backupReady = reader.bool();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.isProtected = reader.bool();
             continue;
           }
         }
