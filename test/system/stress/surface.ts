@@ -229,6 +229,7 @@ export const fieldKinds: Readonly<Record<string, Readonly<Record<string, Kind>>>
     thaw: 'unknownId',
     hand_over: 'any',
     observe_restored: 'any',
+    route_relay: 'any',
   },
   'synod.admin.v1.ImportClaim': {
     source_cluster_id: 'unknownId',
