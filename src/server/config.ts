@@ -102,6 +102,7 @@ export interface ReplicaConfig extends NodeConfig {
     | 'reads'
     | 'logLimits'
     | 'stateMemoryBytes'
+    | 'usedHistoryLimitBytes'
   >;
 }
 
@@ -213,6 +214,9 @@ export function replicaConfig(
         'stateMemoryBytes',
         options.stateMemoryBytes ?? fittingStateMemoryBytes(),
       ),
+      ...(options.historyLimitBytes !== undefined && {
+        usedHistoryLimitBytes: checkPositive('historyLimitBytes', options.historyLimitBytes),
+      }),
       logLimits: {
         slots: checkPositive('logLimitSlots', options.logLimitSlots ?? defaultLogLimits.slots),
         bytes: checkPositive('logLimitBytes', options.logLimitBytes ?? defaultLogLimits.bytes),
@@ -237,19 +241,7 @@ function founder({
   };
 }
 
-const founderOptions = ['id', 'peers', 'engine', 'clusterId', 'sessionParameters'];
-
 function joiner(options: Given<JoinClusterOptions>): Membership {
-  // Programs pass the same object to founders and to replicas that join, so these options cannot be an error.
-  const ignored = Object.entries(options).flatMap(([name, value]) =>
-    founderOptions.includes(name) && value !== undefined ? [name] : [],
-  );
-  if (ignored.length > 0) {
-    process.emitWarning(
-      `startReplica ignores ${ignored.join(', ')} with the option join, because the cluster determines them`,
-      { code: 'SYNOD_IGNORED_OPTIONS' },
-    );
-  }
   return {
     cluster: {
       kind: 'joiner',

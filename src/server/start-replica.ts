@@ -22,6 +22,7 @@ import { joinCluster, searchMembers } from './join.js';
 import { moveWhenRaised } from './member-move.js';
 import { OptionsError } from '../bootstrap/members.js';
 import { Node } from './node.js';
+import { checkNames, founderNames, joinerNames } from './option-names.js';
 import type { JoinClusterOptions, SingleReplicaOptions, StartReplicaOptions } from './options.js';
 import { runningReplica, type RunningReplica } from './services/client-services.js';
 import { servePeer } from '../bootstrap/peer-service.js';
@@ -47,6 +48,7 @@ export type { JoinClusterOptions, SingleReplicaOptions, StartReplicaOptions };
 export async function startReplica(
   options: StartReplicaOptions | JoinClusterOptions | SingleReplicaOptions = {},
 ): Promise<RunningReplica> {
+  checkNames(options, hasCluster(options) && 'join' in options ? joinerNames : founderNames);
   const config = replicaConfig(hasCluster(options) ? options : alone(options));
   refuseExposure(plainListeners(config), options);
   return runReplica(config);
