@@ -1,9 +1,7 @@
-// Without TLS, whoever reaches an address reads or controls the data. Only loopback and Unix sockets are therefore safe by default.
+// Without TLS, anybody who reaches an address reads or controls the data. Only loopback and Unix sockets are therefore safe by default.
 
 import { OptionsError } from '../bootstrap/members.js';
 import { isLoopback, parseAddress } from '../rpc/address.js';
-import type { NodeConfig } from './config.js';
-import { listenAddresses } from './listeners.js';
 
 export interface ExposureOptions {
   /** Allows listening without TLS where other machines can connect. Default false. */
@@ -15,14 +13,6 @@ export interface PlainListener {
   readonly address: string;
   /** The option that would enable TLS; undefined if the server has none. */
   readonly option: 'tls' | 'peerTls' | undefined;
-}
-
-export function plainListeners(config: NodeConfig): PlainListener[] {
-  const { listen, peerListen } = listenAddresses(config.listeners);
-  const plain: PlainListener[] = [];
-  if (config.tls === undefined) plain.push({ address: listen, option: 'tls' });
-  if (config.peerTls === undefined) plain.push({ address: peerListen, option: 'peerTls' });
-  return listen === peerListen ? plain.slice(0, 1) : plain;
 }
 
 export const isExposed = ({ address }: PlainListener): boolean => !isLoopback(parseAddress(address));

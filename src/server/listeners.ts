@@ -1,6 +1,7 @@
 import { formatAddress, isWildcard, parseAddress, type Address } from '../rpc/address.js';
 import { peerAddressBeside, peerAddressOf } from './addresses.js';
 import { OptionsError, type Given } from '../bootstrap/members.js';
+import type { PlainListener } from './exposure.js';
 import type { NodeOptions } from './options.js';
 
 /** The addresses on which a process listens. One of the two is undefined if clients and peers use a single listener. */
@@ -29,6 +30,14 @@ type Protection = Given<Pick<NodeOptions, 'tls' | 'peerTls' | 'access'>>;
 /** Whether clients and peers have different rights or credentials, so that they must never share a listener. */
 export const isProtected = ({ tls, peerTls, access }: Protection): boolean =>
   tls !== undefined || peerTls !== undefined || access !== undefined;
+
+export function plainListeners(config: Protection & { readonly listeners: ListenerPlan }): PlainListener[] {
+  const { listen, peerListen } = listenAddresses(config.listeners);
+  const plain: PlainListener[] = [];
+  if (config.tls === undefined) plain.push({ address: listen, option: 'tls' });
+  if (config.peerTls === undefined) plain.push({ address: peerListen, option: 'peerTls' });
+  return listen === peerListen ? plain.slice(0, 1) : plain;
+}
 
 /**
  * Decides where a replica listens. Without TLS and access control, the peer address also serves clients unless `listen` names another

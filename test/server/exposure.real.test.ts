@@ -32,7 +32,7 @@ describe('an embedded server without TLS', () => {
   };
 
   for (const [name, start] of Object.entries(starts))
-    it(`listens beyond loopback only if it is told to: ${name}`, async () => {
+    it(`listens beyond loopback only with the option insecure: ${name}`, async () => {
       const [port] = await freePorts(1);
       const refusal = await start(port!, {}).then(
         (server) => server.close(),

@@ -7,7 +7,7 @@ import {
   type NodeConfig,
   type ReplicaConfig,
 } from '../../server/config.js';
-import { plainListeners } from '../../server/exposure.js';
+import { plainListeners } from '../../server/listeners.js';
 import { defaultEngine } from '../../bootstrap/defaults.js';
 import { OptionsError, type MemberOption } from '../../bootstrap/members.js';
 import type { RunningReplica } from '../../server/services/client-services.js';
