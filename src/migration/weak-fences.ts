@@ -42,7 +42,8 @@ export async function metricOf(server: EtcdServer, name: string): Promise<number
     () => '',
   );
   signal.throwIfAborted();
-  const value = Number(new RegExp(`^${name} (\\S+)$`, 'm').exec(metrics)?.[1]);
+  const line = metrics.split('\n').find((each) => each.startsWith(`${name} `));
+  const value = Number(line?.split(' ')[1]);
   return Number.isFinite(value) ? value : undefined;
 }
 
