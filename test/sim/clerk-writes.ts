@@ -123,5 +123,15 @@ export const otherMembers = [
     'close',
     'retryLoop',
   ],
-  ...['leases', 'leases.find', 'leases.list', 'leases.renew', 'Lease.ended', 'Lock.fence', 'Lock.lost'],
+  ...[
+    'leases',
+    'leases.find',
+    'leases.list',
+    'leases.renew',
+    'Lease.ended',
+    'Lease.remainingMs',
+    'Lock.remainingMs',
+    'Lock.fence',
+    'Lock.lost',
+  ],
 ];
