@@ -3,7 +3,7 @@ import * as etcd from '../../../gen/etcdserverpb/rpc.js';
 import { HealthService } from '../../../gen/grpc/health/v1/health.js';
 import { ServerReflectionService } from '../../../gen/grpc/reflection/v1/reflection.js';
 import { ServerReflectionService as AlphaReflectionService } from '../../../gen/grpc/reflection/v1alpha/reflection.js';
-import { ImportServiceService } from '../../../gen/synod/admin/v1/admin.js';
+import { AccessServiceService, ImportServiceService } from '../../../gen/synod/admin/v1/admin.js';
 import { BackupServiceService } from '../../../gen/synod/backup/v1/backup.js';
 import { GroupServiceService } from '../../../gen/synod/group/v1/group.js';
 import { InspectServiceService } from '../../../gen/synod/inspect/v1/inspect.js';
@@ -24,7 +24,7 @@ import type { Method } from './transport.js';
 
 const services: readonly ServiceDefinition[] = [
   ...[etcd.KVService, etcd.WatchService, etcd.LeaseService, etcd.ClusterService, etcd.MaintenanceService],
-  ...[etcd.AuthService, ElectionService, LockService, ImportServiceService],
+  ...[etcd.AuthService, ElectionService, LockService, ImportServiceService, AccessServiceService],
   ...[HealthService, ServerReflectionService, AlphaReflectionService],
   ...[KVServiceService, InspectServiceService, MembersServiceService, SnapshotServiceService],
   ...[PeerServiceService, PaxosPeerServiceService, OmniPaxosPeerServiceService],

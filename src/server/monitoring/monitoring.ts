@@ -41,8 +41,6 @@ export class Monitoring {
   backups: MetricSources['backups'];
   diskHealth: MetricSources['diskHealth'];
   #tracing: Tracing | undefined;
-  /** The pages in progress, by `showsPrefixes`. */
-  readonly #pages = new Map<boolean, Promise<Page>>();
   /** One request at a time: each would block a thread while the disk hangs. */
   #diskSpace: Promise<MetricSources['disk']> | undefined;
 
@@ -70,17 +68,7 @@ export class Monitoring {
     return (request === 'single' ? this.#tracing?.observe(path, counters) : undefined) ?? counters;
   };
 
-  /** Concurrent requests share a page, because one connection can send a thousand at once, and needs no token for them. */
-  metricsPage(sources: PageSources): Promise<Page> {
-    const { showsPrefixes } = sources;
-    const page =
-      this.#pages.get(showsPrefixes) ??
-      this.#newPage(sources).finally(() => this.#pages.delete(showsPrefixes));
-    this.#pages.set(showsPrefixes, page);
-    return page;
-  }
-
-  async #newPage(sources: PageSources): Promise<Page> {
+  async metricsPage(sources: PageSources): Promise<Page> {
     const { metricsPage } = await import('./metrics.js');
     return metricsPage({
       ...sources,

@@ -134,20 +134,11 @@ export async function serveClientServices(
     server,
     replica,
     page,
-    ({ authorization, connection }) => {
-      const showsPrefixes =
-        access?.readsAllKeys({ metadata: metadataOf({ authorization }), connection }) ?? true;
-      return monitoring.metricsPage({
-        replica,
-        tls,
-        peers,
-        bytes,
-        watches: watches?.count,
-        feed,
-        showsPrefixes,
-      });
-    },
+    (showsPrefixes) =>
+      monitoring.metricsPage({ replica, tls, peers, bytes, watches: watches?.count, feed, showsPrefixes }),
     isGatewayOff ? undefined : gateway,
+    ({ authorization, connection }) =>
+      access?.readsAllKeys({ metadata: metadataOf({ authorization }), connection }) ?? true,
   );
   pageSetting.metricsServer?.serveHttp((_, response) => response.writeHead(404).end(), pageAt);
   access?.file?.watch();

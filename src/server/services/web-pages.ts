@@ -25,16 +25,23 @@ export function serveWebPages(
   server: Server,
   replica: ServiceBackend,
   livePage: RequestListener,
-  metricsPage: (client: PageClient) => Promise<Page>,
+  metricsPage: (showsPrefixes: boolean) => Promise<Page>,
   gateway?: HttpApi,
+  readsAllKeys: (client: PageClient) => boolean = () => false,
 ): PageAt {
+  // One connection can send a thousand requests at once, and needs no token for them.
+  const inProgress = new Map<boolean, Promise<Page>>();
+  const metrics = (showsPrefixes: boolean): Promise<Page> =>
+    inProgress.getOrInsertComputed(showsPrefixes, () =>
+      metricsPage(showsPrefixes).finally(() => inProgress.delete(showsPrefixes)),
+    );
   const pages = new Map<string, (query: URLSearchParams, client: PageClient) => Page | Promise<Page>>([
     ['/health', (query) => healthOf(replica, query)],
     // A restart repairs nothing as long as the process responds.
     ['/livez', () => textPage(200, 'ok')],
     ['/readyz', (query) => readinessOf(replica, query)],
     ['/version', () => json({ etcdserver: apiVersion, etcdcluster: apiVersion })],
-    ['/metrics', (_, client) => metricsPage(client)],
+    ['/metrics', (_, client) => metrics(readsAllKeys(client))],
   ]);
   const load = async (target: string, client: PageClient, otherPaths: readonly string[]): Promise<Page> => {
     const [path = ''] = target.split('?');
