@@ -1,3 +1,4 @@
+import type { Command } from 'commander';
 import { call, type ClientFlags } from '../client.js';
 import { CommandFailure, wrongUsage, type ExitCode } from '../errors.js';
 import type { Terminal } from '../terminal.js';
@@ -12,17 +13,29 @@ export const lockCommand = (
   commandLine: readonly string[],
   flags: LockFlags,
   terminal: Terminal,
-): Promise<ExitCode> => electCommand(name, '', commandLine, flags, terminal);
+  command: Command,
+): Promise<ExitCode> => electCommand(name, '', commandLine, flags, terminal, command);
+
+/** The parser takes flags from anywhere before `--`, so the program would run without some of its own. @throws CommandFailure */
+function checkWholeProgram(commandLine: readonly string[], { parent }: Command): void {
+  const typed = parent?.args.slice(-commandLine.length) ?? commandLine;
+  if (typed.some((word, index) => word !== commandLine[index]))
+    throw wrongUsage(
+      'a flag follows the name of the program; put the flags of synod first, and then -- and the program',
+    );
+}
 
 /** Waits for a lock, and runs a program with it. Returns the exit code of the program. @throws CommandFailure */
-export const electCommand = (
+export async function electCommand(
   name: string,
   value: string,
   commandLine: readonly string[],
   flags: LockFlags,
   terminal: Terminal,
-): Promise<ExitCode> =>
-  call('lock', flags, terminal, async (clerk, { signal }) => {
+  command: Command,
+): Promise<ExitCode> {
+  checkWholeProgram(commandLine, command);
+  return call('lock', flags, terminal, async (clerk, { signal }) => {
     const lock = await clerk.lock(name, { value, ttlSeconds: flags.ttl, ...(signal && { signal }) });
     const end = await runJob(commandLine, lock, flags.ttl * 1000, terminal);
     if (end.kind === 'expired' || lock.lost.aborted)
@@ -34,3 +47,4 @@ export const electCommand = (
     if (end.kind === 'not-started') throw wrongUsage(`cannot run ${commandLine[0]}: ${end.problem}`);
     return end.exitCode;
   });
+}

@@ -47,6 +47,31 @@ describe('The job of synod lock', () => {
     expect(await command.exited).to.include({ exit: 143, stdout: 'working\n' });
   });
 
+  for (const signal of ['SIGTERM', 'SIGKILL'] as const)
+    it(`ends at ${signal} with a part that has a process group of its own`, async () => {
+      const command = await working(`timeout 30 ${work}; echo more`, '--ttl', '2');
+      command.kill(signal);
+      await expectNextJobAlone();
+      expect((await command.exited).stdout).to.equal('working\n');
+    });
+
+  it('fails if a signal cuts its background processes short', async () => {
+    const command = await working(`${work} &`);
+    await command.printed('stderr', /holding the lock/);
+    command.kill('SIGTERM');
+    expect((await command.exited).exit).to.equal(143);
+  });
+
+  it('does not run without flags that the command would take for its own', async () => {
+    const { exit, stdout } = await runCommand(['lock', 'L', 'echo', 'deploy', '--timeout', '9s'], {
+      environment,
+    });
+    expect([exit, stdout]).to.deep.equal([64, '']);
+    expect(
+      (await runCommand(['lock', 'L', '--ttl', '5', 'echo', 'deploy'], { environment })).stdout,
+    ).to.equal('deploy\n');
+  });
+
   it('keeps the lock while a part of it cleans up after SIGTERM', async () => {
     const cleanUp = 'sleep 1; echo first >> log; echo clean; exit';
     const command = await working(

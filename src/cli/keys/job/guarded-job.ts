@@ -1,5 +1,6 @@
 /**
- * A job is a program with all processes of its process group. None of them may run when the lock has ended. A job that gets no news of
+ * A job is a program with all processes of its process group, and on Linux with all descendants that stay in its session, because `timeout`
+ * and interactive shells begin groups of their own. None of them may run when the lock has ended. A job that gets no news of
  * renewals therefore receives SIGTERM and then SIGKILL while the lock is still held.
  *
  * A terminal serves one process group at a time. The job takes it from the group of the command, and if Ctrl-C then ends the job or
@@ -7,6 +8,7 @@
  */
 import { constants } from 'node:os';
 import { isatty } from 'node:tty';
+import { descendantGroups } from '../../../nodejs/descendants.js';
 import {
   adoptOrphans,
   changedChildren,
@@ -60,12 +62,16 @@ export class GuardedJob {
   /** Passes on a signal that the command has received. */
   signal(signal: NodeJS.Signals): void {
     if (signal === 'SIGCONT') this.#continue();
-    else signalGroup(this.#group, signal);
+    else if (!endingSignals.includes(signal)) signalGroup(this.#group, signal);
     if (!endingSignals.includes(signal)) return;
+    this.#signalAll(signal);
     // A stopped process handles no signal.
-    signalGroup(this.#group, 'SIGCONT');
+    this.#signalAll('SIGCONT');
     if (signal === 'SIGTERM') this.#hasGotTermination = true;
-    if (this.#exitCode !== undefined) this.#endRest();
+    if (this.#exitCode === undefined) return;
+    // The work in the background is cut short, so the job has not succeeded.
+    this.#exitCode ||= 128 + constants.signals[signal];
+    this.#endRest();
   }
 
   /** Many programs give up their cleanup at a second SIGTERM. */
@@ -80,19 +86,25 @@ export class GuardedJob {
       if (change.kind === 'stopped') this.#onStop(change.signal);
       else this.#onEnd(change);
     }
-    if (this.#exitCode !== undefined && !signalGroup(this.#group, 0)) {
+    if (this.#exitCode !== undefined && !this.#signalAll(0)) {
       this.#returnTerminal();
       this.report(this.#hasExpired ? { kind: 'expired' } : { kind: 'ended', exitCode: this.#exitCode });
       return false;
     }
     const nowMs = machineMs();
     const left = (this.heldUntilMs - nowMs) / this.#ttlMs;
-    if (left <= leftAtKill || nowMs >= this.#killAtMs) signalGroup(this.#group, 'SIGKILL');
+    if (left <= leftAtKill || nowMs >= this.#killAtMs) this.#signalAll('SIGKILL');
     if (left <= leftAtTermination) {
       this.#hasExpired = true;
       this.terminate();
     }
     return true;
+  }
+
+  /** Returns false if no process is left. */
+  #signalAll(signal: NodeJS.Signals | 0): boolean {
+    const groups = descendantGroups(process.pid).add(this.#group);
+    return [...groups].map((group) => signalGroup(group, signal)).includes(true);
   }
 
   #onEnd(change: ChildChange): void {
@@ -106,7 +118,7 @@ export class GuardedJob {
     // What the program has started in the background is a part of its work, and may finish.
     this.#usesTerminal = false;
     this.#returnTerminal();
-    if (signalGroup(this.#group, 0)) this.report({ kind: 'lingering' });
+    if (this.#signalAll(0)) this.report({ kind: 'lingering' });
   }
 
   #onStop(signal: number): void {

@@ -1,5 +1,6 @@
 import { fork } from 'node:child_process';
 import type { Lock } from '../../../client/recipes/lock.js';
+import { descendantGroups } from '../../../nodejs/descendants.js';
 import { signalGroup } from '../../../nodejs/job-control.js';
 import { ignoresHangup } from '../../../nodejs/process-defaults.js';
 import { errorMessage } from '../../../runtime/errors.js';
@@ -53,7 +54,8 @@ export async function runJob(
   const { promise, resolve } = Promise.withResolvers<JobEnd>();
   let group: number | undefined;
   const kill = (): void => {
-    if (group !== undefined) signalGroup(group, 'SIGKILL');
+    if (group === undefined || guard.pid === undefined) return;
+    for (const each of descendantGroups(guard.pid).add(group)) signalGroup(each, 'SIGKILL');
   };
 
   guard.on('error', (error) => resolve({ kind: 'not-started', problem: errorMessage(error) }));
