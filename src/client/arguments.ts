@@ -152,8 +152,9 @@ export const condition: Check = (value, name) => {
   if (problem !== undefined) throw invalid(`${name} is invalid: ${problem}`);
 };
 
+const ifLeased = optional(satisfying('"keep" or "fail"', (value) => value === 'keep' || value === 'fail'));
 const stepForms = {
-  put: objectOf({ put: bytes, binaryKey, value: bytes, leaseId: leaseOfPut }, ofResult),
+  put: objectOf({ put: bytes, binaryKey, value: bytes, leaseId: leaseOfPut, ifLeased }, ofResult),
   delete: objectOf({ delete: deletedKeys, binaryKey }, ofResult),
   get: objectOf({ get: keys, binaryKey }, ofResult),
 };

@@ -3,10 +3,10 @@ import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { hashToken } from '../../src/api/access/policy.js';
 import { Clerk } from '../../src/client/clerk.js';
-import { killCommands, RunningCommand } from '../system/processes/command.js';
+import { commandPath, killCommands, RunningCommand } from '../system/processes/command.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../system/processes/temporary-directory.js';
 import { startLocalCluster, type LocalCluster } from '../support/local-cluster.js';
-import type { ExitedProcess } from '../support/process.js';
+import { TestProcess, type ExitedProcess } from '../support/process.js';
 import { hangLimitMs } from '../support/run-settings.js';
 
 describe('A command with exported variables or an empty argument', () => {
@@ -136,6 +136,15 @@ describe('A command with exported variables or an empty argument', () => {
     await production.put('config/a', '1');
     await run(['txn', '-'], JSON.stringify({ then: [{ delete: { from: '\0', to: '\0' } }] }));
     expect(await counts()).to.deep.equal([0, 1]);
+  });
+
+  it('refuses to write an argument that is not UTF-8', async () => {
+    for (const words of ['caf\\351 value', 'key s\\351cret']) {
+      const script = `exec "$@" $(printf '${words}')`;
+      const put = [process.execPath, commandPath, 'put'];
+      const { exit, stderr } = await new TestProcess(['sh', '-c', script, 'sh', ...put], exported).exited;
+      expect([exit, stderr.includes('not valid UTF-8')]).to.deep.equal([3, true]);
+    }
   });
 
   it('refuses a lock without a name', () => expectRefusal(run(['lock', '', '--', 'true']), 'name of a lock'));

@@ -13,7 +13,7 @@ import { checkPrefix, type EmptyPrefixFlags } from '../flags.js';
 import { printJson, printResult, waitForReader, whenAborted, type Terminal } from '../terminal.js';
 import { acceptedByClerk, checked, invalidInput, unreadable } from './input.js';
 import { bytesText, keyField, keyText, valueField } from './output.js';
-import { withPresentLeases } from './present-leases.js';
+import { transactKeepingLeases } from './present-leases.js';
 
 export interface GetFlags extends ClientFlags {
   readonly raw?: boolean;
@@ -38,7 +38,7 @@ export async function getCommand(key: string, flags: GetFlags, terminal: Termina
 export const writeCommand =
   (command: 'put' | 'append') =>
   async (key: string, value: string, flags: PutFlags, terminal: Terminal): Promise<ExitCode> => {
-    const text = await readValue(value, terminal);
+    const text = await readValue(key, value, terminal);
     const { lease: leaseId } = flags;
     await call(command, flags, terminal, async (clerk, limits) => {
       if (leaseId === undefined) await clerk[command](key, text, limits);
@@ -54,7 +54,7 @@ export async function putHashCommand(
   flags: ClientFlags,
   terminal: Terminal,
 ): Promise<ExitCode> {
-  const text = await readValue(value, terminal);
+  const text = await readValue(key, value, terminal);
   const previousValue = await call('puthash', flags, terminal, (clerk, limits) =>
     clerk.putHash(key, text, limits),
   );
@@ -74,7 +74,10 @@ function unlessInterrupted<Input>(input: Promise<Input>, terminal: Terminal): Pr
 }
 
 /** Returns the argument, or standard input for `-`. @throws CommandFailure */
-async function readValue(argument: string, terminal: Terminal): Promise<string> {
+async function readValue(key: string, argument: string, terminal: Terminal): Promise<string> {
+  // Node.js has already replaced the invalid bytes of a command line, so two keys could become one.
+  if (`${key}${argument}`.includes('\uFFFD'))
+    throw invalidInput('an argument is not valid UTF-8, or contains U+FFFD; `synod import` stores any bytes');
   if (argument !== '-') return argument;
   const bytes = await unlessInterrupted(readInput(terminal), terminal);
   try {
@@ -238,11 +241,9 @@ export async function transactionCommand(
   terminal: Terminal,
 ): Promise<ExitCode> {
   const transaction = await unlessInterrupted(readTransaction(path, terminal), terminal);
-  const { results, ...outcome } = await call('txn', flags, terminal, async (clerk, limits) => {
-    const then = await withPresentLeases(transaction.then, clerk, limits);
-    const otherwise = await withPresentLeases(transaction.else ?? [], clerk, limits);
-    return clerk.transaction({ ...transaction, then, else: otherwise }, limits);
-  });
+  const { results, ...outcome } = await call('txn', flags, terminal, (clerk, limits) =>
+    transactKeepingLeases(transaction, clerk, limits),
+  );
   const printed = results.map((result) =>
     result === undefined || typeof result === 'number'
       ? (result ?? null)

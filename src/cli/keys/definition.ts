@@ -129,7 +129,7 @@ Input:
       ...clientOptions(),
       new Option(
         '--leased-keys <action>',
-        'what to do with keys that had a lease; by default they are refused',
+        'what to do with keys that have a lease in the file or in the cluster; by default they are refused',
       ).choices(['skip', 'permanent']),
     ],
     example: 'synod import entries.jsonl',
@@ -149,7 +149,7 @@ export function lockDefinitions(): CommandDefinition[] {
     ).default(10),
   ];
   const notes = `
-The lock is held until the program and all processes of its process group have ended. The command forwards signals
+The lock is held until the program and the processes that it starts have ended. The command forwards signals
 to them, and exits with the program's exit code. SYNOD_FENCE in their environment increases with each holder.
 If the lock cannot be renewed, they get SIGTERM and then SIGKILL before it expires, and the exit code is 2.`;
   return [

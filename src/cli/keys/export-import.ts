@@ -15,7 +15,6 @@ import { printJson, printResult, Progress, waitForReader, type Terminal } from '
 import { checked, inputName, invalidInput, unreadable } from './input.js';
 import { hexadecimal } from './lease.js';
 import { keyField, valueField } from './output.js';
-import { withPresentLeases } from './present-leases.js';
 
 /** Between lines of progress, if standard error is not a terminal. */
 const progressIntervalMs = 10_000;
@@ -144,6 +143,26 @@ async function* batchesOf(entries: AsyncIterable<InputEntry>): AsyncGenerator<Ba
   if (puts.size > 0) yield { puts: [...puts.values()], lastLine };
 }
 
+const leasedInCluster = (firstLine: number, lastLine: number): string =>
+  `a key of lines ${firstLine} to ${lastLine} has a lease in the cluster; add --leased-keys skip, or --leased-keys permanent`;
+
+/**
+ * Returns the number of keys that were written, or undefined if one has a lease and the flags do not say what to do. With its lease, the
+ * imported value would vanish, and without it, a lock would be held for ever. @throws ClerkError
+ */
+async function putBatch(
+  puts: readonly Step[],
+  { leasedKeys }: ImportFlags,
+  transact: (steps: readonly Step[]) => Promise<{ readonly succeeded: boolean }>,
+): Promise<number | undefined> {
+  const steps = leasedKeys === 'permanent' ? puts : puts.map((put): Step => ({ ...put, ifLeased: 'fail' }));
+  if ((await transact(steps)).succeeded) return steps.length;
+  if (leasedKeys === undefined) return undefined;
+  let count = 0;
+  for (const step of steps) count += Number((await transact([step])).succeeded);
+  return count;
+}
+
 /** Puts the entries of a file, or for `-` those on standard input. @throws CommandFailure */
 export async function importCommand(path: string, flags: ImportFlags, terminal: Terminal): Promise<ExitCode> {
   // Opening a file that `stat` cannot find reports the cause.
@@ -165,8 +184,9 @@ export async function importCommand(path: string, flags: ImportFlags, terminal: 
       if (isFile) for await (const _ of entries()) total += 1;
       isChecking = false;
       for await (const { puts, lastLine } of batchesOf(entries())) {
-        await clerk.transaction({ then: await withPresentLeases(puts, clerk, limits) }, limits);
-        imported += puts.length;
+        const count = await putBatch(puts, flags, (then) => clerk.transaction({ then }, limits));
+        if (count === undefined) throw invalidInput(leasedInCluster(importedLine + 1, lastLine));
+        imported += count;
         importedLine = lastLine;
       }
     } catch (error) {

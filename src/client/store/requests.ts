@@ -93,10 +93,7 @@ export type Step =
       readonly value: Bytes;
       /** The key is deleted when this lease ends. Default: the key has no lease afterwards, as in etcd. */
       readonly leaseId?: string;
-      /**
-       * `keep` requires the key to exist. `fail` adds the condition that the key has no lease.
-       * @internal
-       */
+      /** `keep` keeps the lease, and requires the key to exist. `fail`, in `then`, adds the condition that the key has no lease. */
       readonly ifLeased?: 'keep' | 'fail' | undefined;
     }
   | {

@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { transactKeepingLeases } from '../../../src/cli/keys/present-leases.js';
 import { PassThrough } from 'node:stream';
 import { Clerk } from '../../../src/client/clerk.js';
 import { killCommands, runCommand, RunningCommand } from '../../system/processes/command.js';
@@ -123,8 +124,35 @@ describe('Keys, files and text of the command', () => {
       expect(await output('export')).to.equal('{"key":"a","value":"1"}\n{"key":"b","value":"2"}\n');
     });
 
+    it('is overwritten by an import only if the command says how', async () => {
+      const leaseId = await clerk.leases.grant(600);
+      await put('a', '1', leaseId);
+      await writeFile(file, '{"key":"b","value":"2"}\n{"key":"a","value":"2"}\n');
+      const refused = await runCommand(['import', file, ...flags]);
+      expect([refused.exit, await output('list')]).to.deep.equal([3, 'a\n']);
+      expect(refused.stderr).to.match(/lines 1 to 2 has a lease .* nothing was written/);
+      expect(await output('import', file, '--leased-keys', 'skip')).to.equal('1\n');
+      expect([await clerk.get('a'), await leaseOf('a'), await clerk.get('b')]).to.deep.equal([
+        '1',
+        leaseId,
+        '2',
+      ]);
+      expect(await output('import', file, '--leased-keys', 'permanent')).to.equal('2\n');
+      expect([await clerk.get('a'), await leaseOf('a')]).to.deep.equal(['2', undefined]);
+    });
+
+    it('does not pass it to the next writer in txn, if the key is deleted just before', async () => {
+      await put('a', '1', await clerk.leases.grant(600));
+      const racing = {
+        entry: (key: string) => clerk.entry(key).finally(() => clerk.delete(key)),
+        transaction: clerk.transaction.bind(clerk),
+      };
+      const claim = { if: [{ key: 'a', exists: false }], then: [{ put: 'a', value: '2' }] };
+      expect((await transactKeepingLeases(claim, racing as Clerk, {})).succeeded).to.equal(true);
+      expect([await clerk.get('a'), await leaseOf('a')]).to.deep.equal(['2', undefined]);
+    });
+
     const rewrites = [
-      ['import', '{"key":"b","value":"2"}\n{"key":"a","value":"2"}'],
       ['txn', '{"then":[{"get":"a"},{"put":"b","value":"2"},{"put":"a","value":"2"}]}'],
       ['txn', '{"if":[{"key":"a","exists":false}],"then":[],"else":[{"put":"a","value":"2"}]}'],
     ] as const;
