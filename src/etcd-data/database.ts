@@ -4,6 +4,7 @@ import { AlarmMember } from '../../gen/etcdserverpb/rpc.js';
 import { KeyValue } from '../../gen/mvccpb/kv.js';
 import { bufferOf, toBinaryString } from '../runtime/bytes.js';
 import type { Auth, Permission, StoredUser } from '../state/auth/auth.js';
+import { decodeAdministration } from '../state/codec/administration-wire.js';
 import type { ImportAction, ImportedLease } from '../state/import/steps.js';
 import type { ImportedChange } from '../state/mvcc/import.js';
 import type { SnapshotHeader } from '../state/snapshot/format.js';
@@ -151,6 +152,18 @@ export class EtcdDatabase {
     const roles = new Map<string, Permission[]>();
     for (const [name, bytes] of await this.fields('authRoles'))
       roles.set(name, Role.decode(bytes).keyPermission.map(permissionFromEtcd));
-    return { isEnabled: fields.get('authEnabled')?.[0] === 1, revision, users, roles };
+    const auth = { isEnabled: fields.get('authEnabled')?.[0] === 1, revision, users, roles };
+    const own = (await this.isOwn()) ? await this.#ownAuth() : undefined;
+    return own?.isProtected === true ? { ...auth, isEnabled: own.isEnabled, isProtected: true } : auth;
+  }
+
+  /** Has no users. */
+  async #ownAuth(): Promise<Auth> {
+    const parts: Uint8Array[] = [];
+    for await (const { value } of this.bolt.entries(ownBucket)) {
+      const content = decodeChunk(value);
+      if (content.kind === 'administration') parts.push(Buffer.from(content.bytes));
+    }
+    return decodeAdministration(Buffer.concat(parts)).auth;
   }
 }

@@ -12,7 +12,7 @@ import { fromBinaryString } from '../runtime/bytes.js';
 import type { Clock } from '../runtime/clock.js';
 import { TimeSlices } from '../runtime/time-slices.js';
 import { initialAdministration, type Administration } from '../state/administration.js';
-import { byName, initialAuth, withProtectionOf, type Auth } from '../state/auth/auth.js';
+import { byName, initialAuth, needsCredentials, type Auth } from '../state/auth/auth.js';
 import type { Lease } from '../state/mvcc/leases.js';
 import { emptyStore, type StoreView } from '../state/mvcc/store.js';
 import { Sessions } from '../state/sessions/sessions.js';
@@ -78,7 +78,8 @@ function alarmEntries({ freeze }: Administration): Entry[] {
 /** A snapshot in Synod's format without what the other buckets hold, and without sessions, which no restore keeps. */
 function* ownEntries(state: StateView, { limits }: StoreView): Generator<Entry> {
   const { layout, parentHistoryId, quotas } = state.administration;
-  const auth = withProtectionOf(state.administration.auth, initialAuth);
+  const { isEnabled, isProtected } = state.administration.auth;
+  const auth = isProtected ? { ...initialAuth, isEnabled, isProtected } : initialAuth;
   const rest = createSnapshot({
     ...state,
     store: new VersionedTexts(emptyStore(limits)).snapshot(),
@@ -130,8 +131,10 @@ export async function* boltFile(
 ): AsyncGenerator<FilePart> {
   const store = storeOf(state);
   const { compactRevision } = store;
+  const { auth } = state.administration;
   const small = {
-    ...authBuckets(state.administration.auth),
+    // etcd has no access files, so it must not start open. `EtcdDatabase.auth` finds the true setting in Synod's bucket.
+    ...authBuckets({ ...auth, isEnabled: needsCredentials(auth) }),
     alarm: alarmEntries(state.administration),
     cluster: [],
     members: [],

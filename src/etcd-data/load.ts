@@ -1,4 +1,3 @@
-import { withProtectionOf } from '../state/auth/auth.js';
 import { importStepProblem, type ImportAction, type ImportStep } from '../state/import/steps.js';
 import type { KeyValueStateMachine } from '../state/machine.js';
 import { inSteps, leasesInSteps, type EtcdDatabase } from './database.js';
@@ -52,5 +51,5 @@ export async function loadDatabase(
   await apply({ kind: 'begin', compactRevision: await database.compactRevision() });
   for await (const action of inSteps(database.changes())) await apply(action);
   for (const action of leasesInSteps(await database.leases())) await apply(action);
-  await apply({ kind: 'finish', auth: withProtectionOf(state.administration.auth, await database.auth()) });
+  await apply({ kind: 'finish', auth: await database.auth() });
 }

@@ -44,7 +44,10 @@ const votersToWire = ({ ids, leaving, joining, isSettled, ...voters }: VotersSta
 
 export const statusToWire = (
   status: ReplicaStatus,
-): Omit<GetStatusResponse, 'activity' | 'peerServicesOpen' | 'restorable' | 'trial' | 'move'> => {
+): Omit<
+  GetStatusResponse,
+  'accessHash' | 'activity' | 'peerServicesOpen' | 'restorable' | 'trial' | 'move'
+> => {
   const refused = (cause: Parameters<typeof status.refusals.get>[0]) => status.refusals.get(cause) ?? 0;
   const { log } = status;
   return {

@@ -207,6 +207,15 @@ const peerServicesOpen: Check = (members) => {
   return { state: 'peer-services-open', detail: `${fact} ${advice}` };
 };
 
+/** No replica can know which version is meant, so none may refuse. */
+const differentFiles: Check = (members) => {
+  const withFile = members.filter(({ report }) => typeof report?.accessHash === 'string');
+  const versions = [...Map.groupBy(withFile, ({ report }) => report?.accessHash).values()];
+  if (versions.length < 2) return undefined;
+  const fact = `The access files differ between ${versions.map(nameReplicas).join(', and ')}, so a user who was removed from one may still have access.`;
+  return { state: 'trouble', detail: `${fact} Copy the right file to all replicas.` };
+};
+
 /** The worst finding. Those of voters come before those of learners. */
 export function worstFinding(all: readonly MemberState[]): Finding | undefined {
   for (const isVoter of [true, false]) {
@@ -222,6 +231,7 @@ export function worstFinding(all: readonly MemberState[]): Finding | undefined {
       trouble,
       linkCut,
       slowMember,
+      () => differentFiles(all, all),
       catchingUp,
     ]) {
       const finding = check(members, all);

@@ -97,6 +97,7 @@ export function reachableStatus(endpoint: string, message: GetStatusResponse) {
     restorable: message.restorable ?? null,
     digest: message.digest,
     peerServicesOpen: message.peerServicesOpen,
+    accessHash: message.accessHash ?? null,
     trial: trial ? { ...trial, provenRevision: trial.provenRevision ?? null } : null,
     move: move ? { phase: move.phase, loss: move.loss ?? null } : null,
   };

@@ -37,16 +37,10 @@ function transactionName({ compares, success }: Transaction): string {
   return only === 'put' || only === 'delete' ? only : 'transaction';
 }
 
-const authOperations: Partial<Record<AuthChange['action'], string>> = {
-  enable: 'enable-auth',
-  disable: 'disable-auth',
-  open: 'disable-auth',
-};
-
 function authFields({ action, user, role, permission }: AuthChange): Fields {
   const access = Object.entries(permissionTypes).find(([, type]) => type === permission?.type)?.[0];
   return {
-    operation: authOperations[action] ?? action,
+    operation: action === 'enable' || action === 'disable' ? `${action}-auth` : action,
     ...bytesFields('name', user === '' ? undefined : user),
     ...bytesFields('role', role === '' ? undefined : role),
     access: action === 'grant-permission' ? access : undefined,

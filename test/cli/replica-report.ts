@@ -74,5 +74,6 @@ export const replicaReport = (id: number, changes: Partial<ReachableStatus> = {}
   trial: null,
   move: { phase: 'none', loss: null },
   peerServicesOpen: false,
+  accessHash: null,
   ...changes,
 });

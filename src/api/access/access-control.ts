@@ -46,7 +46,7 @@ export class AccessControl {
 
   constructor(
     readonly file:
-      | (Pick<AccessFile, 'policy' | 'watch' | 'close'> & { readonly isOutdated?: boolean })
+      | (Pick<AccessFile, 'policy' | 'watch' | 'close'> & Partial<Pick<AccessFile, 'hash' | 'isOutdated'>>)
       | undefined,
     readonly stored?: StoredUsers,
     private readonly usesCertificates = true,

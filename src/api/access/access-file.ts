@@ -1,3 +1,4 @@
+import { hash } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { errorMessage } from '../../runtime/errors.js';
 import { parseJson } from '../../runtime/json-parser.js';
@@ -19,9 +20,10 @@ export class AccessFileError extends Error {
 const checkIntervalMs = 1000;
 
 /** @throws Error */
-function policyOf(text: string): Policy {
+function versionOf(text: string): { readonly policy: Policy; readonly hash: string } {
   // This parser names the line of a mistake, and rejects a user or role that is defined twice.
-  return parsePolicy(JSON.stringify(parseJson(text).value));
+  const compact = JSON.stringify(parseJson(text).value);
+  return { policy: parsePolicy(compact), hash: hash('sha256', compact).slice(0, 16) };
 }
 
 /**
@@ -30,6 +32,8 @@ function policyOf(text: string): Policy {
  */
 export class AccessFile {
   policy: Policy;
+  /** Of the version that applies, without its white space. */
+  hash: string;
   /** Whether the last version was ignored. A user who was removed in it still has access. */
   isOutdated = false;
   /** The text that was read last, valid or not. Undefined if the file could not be read. */
@@ -43,7 +47,7 @@ export class AccessFile {
     text: string,
     private readonly logger: Logger,
   ) {
-    this.policy = policyOf(text);
+    ({ policy: this.policy, hash: this.hash } = versionOf(text));
     this.text = text;
   }
 
@@ -67,7 +71,7 @@ export class AccessFile {
       this.text = undefined;
       this.text = decodeText(await readFile(this.path));
       if (this.text === before) return;
-      this.policy = policyOf(this.text);
+      ({ policy: this.policy, hash: this.hash } = versionOf(this.text));
       this.isOutdated = false;
       this.logger.info('access-changed', 'reloaded the access file', { path: this.path });
     } catch (error) {

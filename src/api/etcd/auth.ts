@@ -9,7 +9,7 @@ import {
 import { permissionFromEtcd, permissionToEtcd } from '../../etcd-data/messages.js';
 import type { ServiceBackend } from '../../replica/requests/service-backend.js';
 import { callerNamed } from '../../replicated-log/authors-wire.js';
-import type { CallError } from '../../rpc/call-error.js';
+import { CallError } from '../../rpc/call-error.js';
 import type { Login } from '../../state/administration.js';
 import { authBytes, byName, root, rootPermission, type Auth } from '../../state/auth/auth.js';
 import { noArguments, type AuthChange } from '../../state/auth/changes.js';
@@ -114,10 +114,16 @@ export class AuthApi {
     return this.change('change-password', { user: name, passwordHash }, call);
   }
 
-  /** At a replica without an access file, root asks for an open cluster, and not for one that serves no client. */
-  disable(call: Call): Promise<Headed> {
-    const opens = this.access?.file === undefined && this.#auth.isProtected === true;
-    return this.change(opens ? 'open' : 'disable', {}, call);
+  /** A replica without an access file would serve no client afterwards, not even root. */
+  async disable(call: Call): Promise<Headed> {
+    if (this.access?.file === undefined && this.#auth.isProtected === true)
+      throw new CallError({
+        code: 'FAILED_PRECONDITION',
+        reason: 'BAD_REQUEST',
+        message:
+          'an access file has protected this cluster, and this replica has none; to open the cluster to everyone, run `synod unprotect` first',
+      });
+    return this.change('disable', {}, call);
   }
 
   async unprotect(call: Call): Promise<Headed> {

@@ -4,7 +4,7 @@ import type { SavedFile } from '../restore/reader.js';
 import { changesAfter, type ReplayRange } from './frames.js';
 import { leasesAt } from './leases-at.js';
 import { quotasAt } from './quotas-at.js';
-import { usersAtRevision, usersAtTime, type GapEnd, type UsersGap } from './users-at.js';
+import { usersAtRevision, usersAtTime, withLaterProtection, type GapEnd, type UsersGap } from './users-at.js';
 
 /** What the archive cannot know about a moment. The keys are always exact. */
 export interface Uncertainty {
@@ -45,7 +45,7 @@ export async function replayed(
   const readChanges: SavedFile['readChanges'] = (use) =>
     backup.readChanges((saved) => use(continued(saved, range)));
   return {
-    file: { ...backup, revision, auth, leases, quotas, readChanges },
+    file: { ...backup, revision, auth: await withLaterProtection(auth, range), leases, quotas, readChanges },
     uncertainty: { users: gap, isAuthEnabledNext: isEnabledNext, leases: unknown, hasLeaseGap: hasGap },
   };
 }

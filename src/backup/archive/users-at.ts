@@ -4,7 +4,7 @@
  */
 
 import type { Frame, UsersBound } from '../../../gen/synod/archive/v1/archive.js';
-import { needsCredentials, type Auth } from '../../state/auth/auth.js';
+import { needsCredentials, withProtectionOf, type Auth } from '../../state/auth/auth.js';
 import { decodeAdministration } from '../../state/codec/administration-wire.js';
 import { recordsThrough, wasOnTime, type ReplayRange } from './frames.js';
 
@@ -40,6 +40,13 @@ export async function usersAtTime({ backup, segments, last }: ReplayRange): Prom
     if (archived && usersVersionOf(archived) >= usersVersionOf(auth)) auth = archived;
   }
   return { auth, gap: undefined, isEnabledNext: false };
+}
+
+/** Adds the mark of an access file if the archive has it later. The file may have protected the cluster before it could record that. */
+export async function withLaterProtection(auth: Auth, range: ReplayRange): Promise<Auth> {
+  const last = range.segments.findLast(({ frames }) => frames.length > 0)?.frames.at(-1);
+  if (needsCredentials(auth) || last === undefined) return auth;
+  return withProtectionOf((await usersAtTime({ ...range, last })).auth, auth);
 }
 
 interface End {

@@ -16,13 +16,18 @@ Guarantees:
   survives the failure of either one, but not of both, or of a primary that has no backup. There is no failover while
   the view service is down.`;
 
+const accessFormat = `
+The file of --access is JSON. A client is named by its certificate, or by a token whose SHA-256 hash the file has:
+  {"users": {"admin": {"roles": ["root"]}, "shop": {"roles": ["shop"], "tokenHashes": ["HEX"]}},
+   "roles": {"shop": {"read": ["shop/"], "write": ["shop/"]}}}`;
+
 export const serveDefinition = (): CommandDefinition => ({
   name: 'serve',
   description: 'run one replica',
   options: serveOptions(),
-  notes: guarantees(
+  notes: `${accessFormat}\n${guarantees(
     'A replica that lost its data directory, or ran with --in-memory, must never restart with the same id.',
-  ),
+  )}`,
   example: 'synod serve --id 1 --peers 1=127.0.0.1:7201,2=127.0.0.1:7202,3=127.0.0.1:7203',
   load: async () => {
     const { serveCommand } = await import('./command.js');

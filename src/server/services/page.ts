@@ -129,6 +129,7 @@ export function statusAndPage(options: PageOptions): {
   const ownStatus = ({ activityFromSecond: from }: GetStatusRequest): GetStatusResponse => ({
     ...statusToWire(replica.status()),
     peerServicesOpen: options.arePeerServicesOpen(),
+    accessHash: options.access?.file?.hash,
     restorable: options.restorable(),
     trial: trialOf(replica.administration, Date.now()),
     move: moveOf(replica.administration),

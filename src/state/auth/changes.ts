@@ -61,20 +61,6 @@ const isSameRange = (one: Permission, other: Permission | undefined): boolean =>
 const isValid = ({ type, key, end }: Permission): boolean =>
   type <= permissionTypes.both && key !== '' && (end === undefined || end === unlimited || key < end);
 
-function disable(auth: Auth): Auth {
-  if (!auth.isEnabled) return auth;
-  const revision = auth.revision + 1;
-  return {
-    ...auth,
-    isEnabled: false,
-    revision,
-    users: mapUsers(auth, (user) => ({ ...user, tokensFrom: revision })),
-  };
-}
-
-const unprotect = (auth: Auth): Auth =>
-  auth.isProtected === true ? { ...withoutProtection(auth), revision: auth.revision + 1 } : auth;
-
 /** Each checks its conditions in the order of etcd, because clients depend on which error they get. */
 const actions = {
   enable(auth) {
@@ -83,11 +69,20 @@ const actions = {
     if (user === undefined) return 'root-missing';
     return user.roles.includes(root) ? { ...auth, isEnabled: true } : 'root-role-missing';
   },
-  disable,
+  disable(auth) {
+    if (!auth.isEnabled) return auth;
+    const revision = auth.revision + 1;
+    return {
+      ...auth,
+      isEnabled: false,
+      revision,
+      users: mapUsers(auth, (user) => ({ ...user, tokensFrom: revision })),
+    };
+  },
   protect: (auth) =>
     auth.isProtected === true ? auth : { ...auth, isProtected: true, revision: auth.revision + 1 },
-  unprotect,
-  open: (auth) => unprotect(disable(auth)),
+  unprotect: (auth) =>
+    auth.isProtected === true ? { ...withoutProtection(auth), revision: auth.revision + 1 } : auth,
   'add-user'(auth, { user, passwordHash }) {
     if (user === '') return 'user-empty';
     if (auth.users.has(user)) return 'user-exists';
@@ -153,7 +148,7 @@ export const isAuthAction = (text: string): text is AuthChange['action'] => Obje
 
 /** These exist from state version 18 on. */
 export const changesProtection = ({ action }: AuthChange): boolean =>
-  action === 'protect' || action === 'unprotect' || action === 'open';
+  action === 'protect' || action === 'unprotect';
 
 /** Returns the same object if the change has no effect. */
 export function changeAuth(auth: Auth, change: AuthChange): Auth | StoreRefusal {

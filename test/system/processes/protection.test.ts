@@ -2,8 +2,11 @@ import { expect } from 'chai';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { AuthService, ClusterService, KVService, type WatchResponse } from '../../../gen/etcdserverpb/rpc.js';
+import { AccessServiceService } from '../../../gen/synod/admin/v1/admin.js';
 import { KVServiceService } from '../../../gen/synod/kv/v1/kv.js';
 import { hashToken } from '../../../src/api/access/policy.js';
+import { EtcdDatabase } from '../../../src/etcd-data/database.js';
+import { withFile } from '../../../src/etcd-data/file.js';
 import { peerAddressOf } from '../../../src/server/addresses.js';
 import { EtcdClient, failure, put, range } from '../../api/etcd/etcd-client.js';
 import { freePorts } from '../../support/free-ports.js';
@@ -199,6 +202,12 @@ describe('a protected cluster', () => {
       expect(
         (await asOperator(1, 'snapshot', 'save', pathOf('backup'), '--format', format)).exitCode,
       ).to.equal(0);
+      if (format === 'etcd') {
+        const bucket = await withFile(pathOf('backup'), async (file) =>
+          (await EtcdDatabase.open(file)).fields('auth'),
+        );
+        expect(bucket.get('authEnabled'), 'etcd would not start open').to.deep.equal(Buffer.of(1));
+      }
       const place = ['--id', '1', '--peers', peersOf(1), '--data-dir', pathOf('restored')];
       const { stderr } = await runCommand(['snapshot', 'restore', pathOf('backup'), ...place]);
       const cluster = ['--cluster-id', /--cluster-id (\S+)/.exec(stderr)![1]!];
@@ -209,6 +218,55 @@ describe('a protected cluster', () => {
       await startAlone([...cluster, ...(await writeAccessFile('new.json', 'new-token'))], 'restored');
       expect((await asOperator(1, 'get', 'secret')).stdout).to.equal('value\n');
     });
+
+  it('shows in its status that the access files differ', async () => {
+    const other = await writeAccessFile('other.json', 'former-token');
+    await writeAccessFile('access.json', 'operator-token');
+    await Promise.all([launch(1, peersOf(1, 2), access), launch(2, peersOf(1, 2), other)]);
+    await writeFile(pathOf('tenant.token'), 'tenant-token');
+    await until('the status names the files', hangLimitMs, async () => {
+      const { stdout } = await runClient([
+        'status',
+        '--endpoints',
+        at(1),
+        '--token-file',
+        pathOf('tenant.token'),
+        '--json',
+      ]);
+      return stdout.includes('The access files differ between replica 1, and replica 2') || undefined;
+    });
+  });
+
+  it('is protected in a restore to a moment before it got the mark', async () => {
+    const backups = ['--backup-dir', pathOf('backups'), '--backup-archive'];
+    const restore = (name: string, revision: bigint) =>
+      runCommand([
+        'snapshot',
+        'restore',
+        pathOf('backups'),
+        '--at-revision',
+        `${revision}`,
+        '--data-dir',
+        pathOf(name),
+        '--replicas',
+        '1',
+      ]);
+    const untilRestorable = (token?: string) => async (key: string) => {
+      const { header } = await callAt(at(1), token)(KVService.put, put(key, 'value'));
+      await until(
+        `${key} is archived`,
+        hangLimitMs,
+        async () => (await restore(key, header!.revision)).exit === 0 || undefined,
+      );
+      return header!.revision;
+    };
+    await startAlone(backups);
+    const before = await untilRestorable()('before');
+    await startAlone([...backups, ...access]);
+    await untilMarked(1);
+    await untilRestorable('operator-token')('after');
+    expect((await restore('again', before)).stderr).to.include('--access FILE');
+  });
 
   it('is restored for synod dev, which becomes ready with a file', async () => {
     await startAlone(access);
@@ -222,13 +280,16 @@ describe('a protected cluster', () => {
     expect((await asOperator(3, 'get', 'secret')).stdout).to.equal('value\n');
   });
 
-  it('needs no file once it has stored users, and opens when root disables them', async () => {
+  it('needs no file once it has stored users, which root can disable only after it has lifted the mark', async () => {
     await startAlone(access);
     await untilMarked(1);
     await enableAuth(callAt(at(1), 'operator-token'));
     await startAlone([]);
     expect(await anonymousRead(1)).to.include('user name is empty');
     const root = await loggedIn(at(1), 'root');
+    expect(await failure(root(AuthService.authDisable, {}))).to.include('synod unprotect');
+    expect(await anonymousRead(1)).to.include('user name is empty');
+    await root(AccessServiceService.unprotect, {});
     await root(AuthService.authDisable, {});
     expect(await anonymousRead(1)).to.equal('no error');
   });

@@ -120,7 +120,14 @@ export interface GetStatusResponse {
     | Trial
     | undefined;
   /** Absent in version 0.6.0 and earlier. */
-  move: Move | undefined;
+  move:
+    | Move
+    | undefined;
+  /**
+   * Hash of the access file that applies. Absent without one, and in version 0.7.0 and
+   * earlier.
+   */
+  accessHash?: string | undefined;
 }
 
 /** Move is the state of a move from or to etcd. */
@@ -441,6 +448,7 @@ function createBaseGetStatusResponse(): GetStatusResponse {
     maxStateVersion: undefined,
     trial: undefined,
     move: undefined,
+    accessHash: undefined,
   };
 }
 
@@ -544,6 +552,9 @@ export const GetStatusResponse: MessageFns<GetStatusResponse> = {
     }
     if (message.move !== undefined) {
       Move.encode(message.move, writer.uint32(290).fork()).join();
+    }
+    if (message.accessHash !== undefined) {
+      writer.uint32(298).string(message.accessHash);
     }
     return writer;
   },
@@ -823,6 +834,14 @@ export const GetStatusResponse: MessageFns<GetStatusResponse> = {
             }
 
             message.move = Move.decode(reader, reader.uint32());
+            continue;
+          }
+          case 37: {
+            if (tag !== 298) {
+              break;
+            }
+
+            message.accessHash = reader.string();
             continue;
           }
         }
