@@ -3,7 +3,13 @@ import { Role, User } from '../../gen/authpb/auth.js';
 import { AlarmMember } from '../../gen/etcdserverpb/rpc.js';
 import { KeyValue } from '../../gen/mvccpb/kv.js';
 import { bufferOf, toBinaryString } from '../runtime/bytes.js';
-import type { Auth, Permission, StoredUser } from '../state/auth/auth.js';
+import {
+  hasProtection,
+  withProtectionOf,
+  type Auth,
+  type Permission,
+  type StoredUser,
+} from '../state/auth/auth.js';
 import { decodeAdministration } from '../state/codec/administration-wire.js';
 import type { ImportAction, ImportedLease } from '../state/import/steps.js';
 import type { ImportedChange } from '../state/mvcc/import.js';
@@ -154,7 +160,9 @@ export class EtcdDatabase {
       roles.set(name, Role.decode(bytes).keyPermission.map(permissionFromEtcd));
     const auth = { isEnabled: fields.get('authEnabled')?.[0] === 1, revision, users, roles };
     const own = (await this.isOwn()) ? await this.#ownAuth() : undefined;
-    return own?.isProtected === true ? { ...auth, isEnabled: own.isEnabled, isProtected: true } : auth;
+    return own !== undefined && hasProtection(own)
+      ? withProtectionOf(own, { ...auth, isEnabled: own.isEnabled })
+      : auth;
   }
 
   /** Has no users. */

@@ -12,7 +12,14 @@ import { fromBinaryString } from '../runtime/bytes.js';
 import type { Clock } from '../runtime/clock.js';
 import { TimeSlices } from '../runtime/time-slices.js';
 import { initialAdministration, type Administration } from '../state/administration.js';
-import { byName, initialAuth, needsCredentials, type Auth } from '../state/auth/auth.js';
+import {
+  byName,
+  hasProtection,
+  initialAuth,
+  needsCredentials,
+  withProtectionOf,
+  type Auth,
+} from '../state/auth/auth.js';
 import type { Lease } from '../state/mvcc/leases.js';
 import { emptyStore, type StoreView } from '../state/mvcc/store.js';
 import { Sessions } from '../state/sessions/sessions.js';
@@ -78,15 +85,17 @@ function alarmEntries({ freeze }: Administration): Entry[] {
 /** A snapshot in Synod's format without what the other buckets hold, and without sessions, which no restore keeps. */
 function* ownEntries(state: StateView, { limits }: StoreView): Generator<Entry> {
   const { layout, parentHistoryId, quotas } = state.administration;
-  const { isEnabled, isProtected } = state.administration.auth;
-  const auth = isProtected ? { ...initialAuth, isEnabled, isProtected } : initialAuth;
+  const saved = state.administration.auth;
+  const auth = hasProtection(saved)
+    ? withProtectionOf(saved, { ...initialAuth, isEnabled: saved.isEnabled })
+    : initialAuth;
   const rest = createSnapshot({
     ...state,
     store: new VersionedTexts(emptyStore(limits)).snapshot(),
     // The counters name the history.
     sessions: new Sessions(state.sessionParameters, state.sessions).view(),
     administration:
-      (layout ?? parentHistoryId ?? quotas ?? auth.isProtected)
+      (layout ?? parentHistoryId ?? quotas ?? hasProtection(auth))
         ? { ...initialAdministration, auth, layout, parentHistoryId, quotas }
         : initialAdministration,
   });

@@ -1,4 +1,5 @@
 import type { HistoryLimits } from '../state/mvcc/history.js';
+import type { ProtectionGaps } from '../state/auth/protection.js';
 import type { SessionParameters } from '../state/limits.js';
 import type { ApplyObserver } from '../state/machine.js';
 import type { Incarnation, ReplicaId } from '../replicated-log/ids.js';
@@ -28,7 +29,7 @@ export type ReplicaLink<Link> = Link & CommonLink;
 export type ReadPath = 'barrier' | 'log';
 
 /** Replica options that do not depend on the engine. */
-export interface ReplicaSettings {
+export interface ReplicaSettings extends ProtectionGaps {
   /** The voters before the first change, the same on all replicas. */
   readonly members: readonly Member[];
   /** The members when this replica joined, itself included; default: `members`. */
@@ -42,8 +43,6 @@ export interface ReplicaSettings {
   readonly initialStateVersion?: number;
   /** Keeps the cluster at its current state version, so that older software can still run it. Default false. */
   readonly holdStateVersion?: boolean;
-  /** While true, the replica serves no client if the cluster needs an access file. Default false. */
-  readonly lacksAccessFile?: boolean;
   /** Former peers do not stop a lone founder (R27). Default false. */
   readonly keepCluster?: boolean;
   /** At its first start, a lone founder waits for calls of former peers before it serves. Default false. */

@@ -6,7 +6,9 @@ import { authErrors } from '../api/etcd/errors.js';
 import { realClock } from '../nodejs/clock.js';
 import { realRandom } from '../nodejs/random.js';
 import type { ServiceBackend } from '../replica/requests/service-backend.js';
+import { isLoopback } from '../rpc/address.js';
 import { errorMessage } from '../runtime/errors.js';
+import type { ProtectionGaps } from '../state/auth/protection.js';
 import { BcryptPasswords } from './bcrypt.js';
 import type { NodeConfig } from './config.js';
 import { bcryptCosts, defaultTokenTtlMs } from '../bootstrap/defaults.js';
@@ -38,6 +40,22 @@ async function openTokens(setting: string, ttlMs: number): Promise<TokensFor> {
   return (replica) => acceptingLaterRevisions(jwt, () => replica.view().administration.auth.revision);
 }
 
+/** Whether clients on other machines connect with TLS. `synod etcd` leaves their certificates to its flags, as etcd does. */
+const hasRemoteTlsClients = ({ tls, etcdTrust, listeners }: NodeConfig): boolean =>
+  tls !== undefined &&
+  etcdTrust === undefined &&
+  listeners.clients !== undefined &&
+  !isLoopback(listeners.clients);
+
+/** Whether the replica keeps other machines out by their certificates. */
+export const requiresCertificates = (config: NodeConfig): boolean =>
+  hasRemoteTlsClients(config) && config.tls?.ca !== undefined;
+
+export const protectionGapsOf = (config: NodeConfig): ProtectionGaps => ({
+  lacksAccessFile: config.access === undefined,
+  lacksClientCa: hasRemoteTlsClients(config) && config.tls?.ca === undefined && config.insecure !== true,
+});
+
 /** Reads the files that access control needs, before the replica exists. @throws AccessFileError, OptionsError */
 export async function openAccess(config: NodeConfig): Promise<AccessFor> {
   const { access, logger, authToken = 'simple', bcryptCost = bcryptCosts.usual } = config;
@@ -54,6 +72,7 @@ export async function openAccess(config: NodeConfig): Promise<AccessFor> {
       tokens && new StoredUsers(replica, tokens, new BcryptPasswords(bcryptCost)),
       config.etcdTrust?.namesUsers,
       replica,
+      protectionGapsOf(config),
     );
   };
 }

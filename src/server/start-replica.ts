@@ -1,4 +1,4 @@
-import { recordProtection, reportMissingFile } from '../api/access/protection.js';
+import { recordProtection, reportMissingProtection } from '../api/access/protection.js';
 import { compactByPolicy } from '../api/etcd/auto-compaction.js';
 import { realClock } from '../nodejs/clock.js';
 import { leastMemoryBytes, memoryLimitBytes, usableHeapBytes } from '../nodejs/memory.js';
@@ -8,6 +8,7 @@ import type { Replica } from '../replica/replica.js';
 import type { ReplicaSettings } from '../replica/replica-options.js';
 import { formatAddress } from '../rpc/address.js';
 import type { Logger } from '../runtime/logger.js';
+import { protectionGapsOf, requiresCertificates } from './access.js';
 import { reachableAddress } from './addresses.js';
 import { Backups } from '../backup/schedule.js';
 import { derivedClusterId } from '../bootstrap/cluster-id.js';
@@ -107,14 +108,14 @@ export async function runReplica(config: ReplicaConfig): Promise<VotingReplica> 
     const engine = engineNamed(storage.engine);
     const settings = settingsOf(config, node, { ...storage, diskBytes });
     const loneClusterId = loneClusterIdOf(config, storage);
-    const lacksAccessFile = config.access === undefined;
+    const gaps = protectionGapsOf(config);
     const trail = trailDirectory && {
       disk: trailDirectory.disk,
       sizeOf: trailDirectory.sizeOf,
       limitBytes: config.trail.maxBytes ?? defaultTrailBytes,
       ageLimitMs: config.trail.maxAgeMs,
     };
-    const opened = await engine.openReplica({ ...settings, loneClusterId, trail, lacksAccessFile }, (peer) =>
+    const opened = await engine.openReplica({ ...settings, ...gaps, loneClusterId, trail }, (peer) =>
       node.channels.open(peer),
     );
     replica = opened.replica;
@@ -151,8 +152,10 @@ export async function runReplica(config: ReplicaConfig): Promise<VotingReplica> 
     replica.warning = () =>
       [node.monitoring.backups?.trouble, trailTrouble(), node.accessTrouble].filter(Boolean).join(', and ');
     backingUp = node.monitoring.backups?.run(closing.signal);
-    if (lacksAccessFile) reportMissingFile(replica, logger);
-    else void recordProtection(replica, realClock, closing.signal);
+    reportMissingProtection(replica, gaps, logger);
+    if (config.access !== undefined) void recordProtection(replica, 'protect', realClock, closing.signal);
+    else if (requiresCertificates(config))
+      void recordProtection(replica, 'require-certificates', realClock, closing.signal);
     if (config.compaction !== undefined)
       void compactByPolicy(replica, config.compaction, realClock, closing.signal);
     if (cluster.kind === 'joiner')

@@ -167,7 +167,7 @@ const canVote = ({ report }: MemberState): boolean =>
   report !== undefined &&
   !hasFullDisk({ report }) &&
   (isUntroubled(report) ||
-    /^no (leader|contact)|^the backup directory|^the audit trail|^closed to clients|^an access file|^this group waits|fetches a snapshot|linearizable read/.test(
+    /^no (leader|contact)|^the backup directory|^the audit trail|^closed to clients|^an access file|^client certificates protect|^this group waits|fetches a snapshot|linearizable read/.test(
       report.trouble,
     ));
 

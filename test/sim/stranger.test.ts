@@ -122,7 +122,7 @@ describe('a client without credentials', () => {
       cluster.isolate(3);
       await cluster.pass(2000);
       const { clock } = cluster.simulation.newProcess('replica with a file');
-      await cluster.run(recordProtection(cluster.replica(1), clock, new Cancellation()));
+      await cluster.run(recordProtection(cluster.replica(1), 'protect', clock, new Cancellation()));
       const secret = changeTask(transaction(putting(secretKey, 'secret')), unchanged);
       await cluster.run(taskRunner(cluster.replica(1)).run(secret, internalCall()));
 

@@ -1,7 +1,8 @@
 import { CallError } from '../../rpc/call-error.js';
 import { certificateName } from '../../rpc/certificate-name.js';
 import { loginKey } from '../../rpc/metadata.js';
-import { missingAccessFile, needsAccessFile, type Administration } from '../../state/administration.js';
+import type { Administration } from '../../state/administration.js';
+import { missingProtection, type ProtectionGaps } from '../../state/auth/protection.js';
 import { everyKey } from '../../state/mvcc/key-range.js';
 import type { MethodContext } from '../call/context.js';
 import { FinalError } from '../call/errors.js';
@@ -35,10 +36,6 @@ const notExecuted = (reason: string): CallError =>
 export const noState = (): CallError =>
   notExecuted('this replica has not received the state of the cluster yet');
 
-/** Clients then try another replica. */
-export const noAccessFile = (): CallError =>
-  new FinalError({ code: 'UNAVAILABLE', reason: 'NOT_PROPOSED', message: missingAccessFile });
-
 /** Decides who may do what, by the access file and by the users of the Auth API. */
 export class AccessControl {
   /** Tokens that were valid, so that their next calls need no hash and no check of a signature. */
@@ -51,18 +48,26 @@ export class AccessControl {
     readonly stored?: StoredUsers,
     private readonly usesCertificates = true,
     private readonly cluster: { readonly administration: Administration } | undefined = stored?.replica,
+    private readonly gaps: ProtectionGaps = { lacksAccessFile: file === undefined },
   ) {}
 
   /** While false, every client may do everything. */
   get isOn(): boolean {
-    return this.file !== undefined || this.stored?.auth.isEnabled === true || this.lacksFile;
+    return this.file !== undefined || this.stored?.auth.isEnabled === true || this.refusesAll;
   }
 
-  /** While true, no client is a user. */
-  get lacksFile(): boolean {
-    return (
-      this.file === undefined && this.cluster !== undefined && needsAccessFile(this.cluster.administration)
-    );
+  /** Whether the replica lacks a protection that the cluster demands. No client is a user then. */
+  get refusesAll(): boolean {
+    return this.#missingProtection !== '';
+  }
+
+  /** The error for that. Clients then try another replica. */
+  refusal(): CallError {
+    return new FinalError({ code: 'UNAVAILABLE', reason: 'NOT_PROPOSED', message: this.#missingProtection });
+  }
+
+  get #missingProtection(): string {
+    return this.cluster === undefined ? '' : missingProtection(this.cluster.administration, this.gaps);
   }
 
   /** While false, the replica cannot know whether Auth is enabled, and admits no client. An access file needs no state. */
@@ -85,7 +90,7 @@ export class AccessControl {
   rightsOf(credentials: Credentials): Rights {
     const identify = this.#identifier(credentials);
     const recall = (known: User): User | undefined =>
-      this.lacksFile ? undefined : this.stored?.recall(known);
+      this.refusesAll ? undefined : this.stored?.recall(known);
     return new Rights(() => {
       const user = identify();
       if (user instanceof CallError) throw user;
@@ -126,7 +131,7 @@ export class AccessControl {
       token === undefined ? () => this.#byCertificate(credentials) : this.#byToken(token, credentials);
     const hasPassword = credentials.metadata.get(loginKey) !== undefined;
     return () => {
-      if (this.lacksFile) return noAccessFile();
+      if (this.refusesAll) return this.refusal();
       const user = find();
       if (
         hasPassword &&

@@ -73,7 +73,7 @@ export function adminMethods(
 
 /** The method of `InspectService`. Any user may call it, because the status contains no keys and no values. */
 export const statusMethod = (status: (request: GetStatusRequest) => GetStatusResponse): Method =>
-  unary(inspection.getStatus, { permission: 'user', worksWithoutAccessFile: true }, (request, call) => {
+  unary(inspection.getStatus, { permission: 'user', explainsRefusal: true }, (request, call) => {
     const readsAll = call.access?.readsAllKeys(call) ?? true;
     return readsAll ? status(request) : { ...status(request), keyCount: 0, keyCountHidden: true };
   });

@@ -96,8 +96,8 @@ export interface Traits {
   readonly isPatient?: boolean;
   /** Without it, the metadata `synod-session` is ignored. Only a method with one write can have it. */
   readonly takesSession?: boolean;
-  /** Whether anybody may call it at a replica that lacks the access file, because it explains that. */
-  readonly worksWithoutAccessFile?: boolean;
+  /** Whether anybody may call it at a replica that refuses all clients, because it gives the reason. */
+  readonly explainsRefusal?: boolean;
   /** Whether a stream reports an expired token in the response to a later request, and stays open. */
   readonly outlastsToken?: boolean;
   /** Without it, the metadata `hasleader` is ignored. */

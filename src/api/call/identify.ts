@@ -56,8 +56,8 @@ export function identify(
 
 /** Checks the client against the present state. Returns undefined while every client may do everything. */
 function checkClient(call: Call): User | undefined {
-  const { path, permission, worksWithoutAccessFile } = call.method;
-  if (worksWithoutAccessFile === true && call.access?.lacksFile === true) return undefined;
+  const { path, permission, explainsRefusal } = call.method;
+  if (explainsRefusal === true && call.access?.refusesAll === true) return undefined;
   const user = rightsOf(call)?.checkMethod(path, permission === 'admin' ? 'admin' : 'user');
   if (user !== undefined) call.user = user.name;
   return user;

@@ -13,7 +13,7 @@ import { CallError } from '../../rpc/call-error.js';
 import type { Login } from '../../state/administration.js';
 import { authBytes, byName, root, rootPermission, type Auth } from '../../state/auth/auth.js';
 import { noArguments, type AuthChange } from '../../state/auth/changes.js';
-import { noAccessFile, type AccessControl } from '../access/access-control.js';
+import type { AccessControl } from '../access/access-control.js';
 import { shownName, storedName, type StoredUsers } from '../access/stored-users.js';
 import { Unidentified } from '../access/unidentified.js';
 import { barrier, frontendFor, rightsOf, type Call } from '../call/call.js';
@@ -82,7 +82,7 @@ export class AuthApi {
     const user = storedName(name);
     await barrier(call, this.backend);
     if (this.access?.isOn !== true) throw authErrors.notEnabled();
-    if (this.access.lacksFile) throw noAccessFile();
+    if (this.access.refusesAll) throw this.access.refusal();
     const { passwords, tokens } = this.#stored;
     const found = this.#auth.users.get(user);
     if (found !== undefined && found.passwordHash === undefined)

@@ -136,6 +136,7 @@ const nodeOptions = (flags: ServeFlags) => ({
   tls: serverTls(flags),
   peerTls: peerTls(flags),
   access: flags.access,
+  insecure: flags.insecure,
   tracing:
     flags.traceEndpoint === undefined
       ? undefined

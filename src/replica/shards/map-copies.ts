@@ -1,6 +1,7 @@
 import type { Group, ShardMap } from '../../../gen/synod/shard/v1/state.js';
 import { bufferOf } from '../../runtime/bytes.js';
 import { initialAdministration } from '../../state/administration.js';
+import { hasProtection } from '../../state/auth/auth.js';
 import { encodeAdministration } from '../../state/codec/administration-wire.js';
 import { hasHeadroom } from '../../state/quotas/headroom.js';
 import { copyStamp } from '../../state/shards/commands.js';
@@ -101,7 +102,7 @@ export class MapCopies {
     if (result.hasMore) result = await this.applyIn(group, { kind: { $case: 'copy', value: whole } });
     const isTaken = hasHeadroom(quotas?.entries) ? result.hasQuotaHeadroom : result.hasQuotas;
     const lacksQuotas = quotas !== undefined && isTaken !== true;
-    const isIncomplete = lacksQuotas || auth.isProtected !== result.isProtected;
+    const isIncomplete = lacksQuotas || (hasProtection(auth) && result.isProtected !== true);
     if (this.#isDue(clusterId, stamp))
       this.#confirmed.set(clusterId, { stamp, map, atMs: clock.now(), isIncomplete });
   }

@@ -27,6 +27,8 @@ export interface Auth {
   readonly isEnabled: boolean;
   /** Absent unless a replica has served with an access file. The file itself is no part of the state; see api/access/protection.ts. */
   readonly isProtected?: true;
+  /** Absent unless a replica without a file has required certificates from the clients on other machines. */
+  readonly needsCertificates?: true;
   /** Counts the changes as etcd does. */
   readonly revision: number;
   readonly users: ReadonlyMap<string, StoredUser>;
@@ -36,13 +38,23 @@ export interface Auth {
 
 export const initialAuth: Auth = { isEnabled: false, revision: 1, users: new Map(), roles: new Map() };
 
-export function withoutProtection({ isProtected: _mark, ...auth }: Auth): Auth {
+export function withoutProtection({
+  isProtected: _file,
+  needsCertificates: _certificates,
+  ...auth
+}: Auth): Auth {
   return auth;
 }
 
-/** Returns `auth` with the mark of `source`. */
-export const withProtectionOf = (source: Auth, auth: Auth): Auth =>
-  source.isProtected === true ? { ...auth, isProtected: true } : auth;
+export const hasProtection = ({ isProtected, needsCertificates }: Auth): boolean =>
+  isProtected ?? needsCertificates ?? false;
+
+/** Returns `auth` with the marks of `source` added. */
+export function withProtectionOf(source: Auth, auth: Auth): Auth {
+  const { isProtected, needsCertificates } = source;
+  if (!hasProtection(source)) return auth;
+  return { ...auth, ...(isProtected && { isProtected }), ...(needsCertificates && { needsCertificates }) };
+}
 
 /** Whether the cluster serves only its users, whether they are stored or in an access file. */
 export const needsCredentials = ({ isEnabled, isProtected }: Auth): boolean =>

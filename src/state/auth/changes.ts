@@ -4,6 +4,7 @@ import type { StoreRefusal } from '../mvcc/transaction.js';
 import {
   authBytes,
   authLimitBytes,
+  hasProtection,
   permissionTypes,
   root,
   withoutProtection,
@@ -81,8 +82,12 @@ const actions = {
   },
   protect: (auth) =>
     auth.isProtected === true ? auth : { ...auth, isProtected: true, revision: auth.revision + 1 },
+  'require-certificates': (auth) =>
+    auth.needsCertificates === true
+      ? auth
+      : { ...auth, needsCertificates: true, revision: auth.revision + 1 },
   unprotect: (auth) =>
-    auth.isProtected === true ? { ...withoutProtection(auth), revision: auth.revision + 1 } : auth,
+    hasProtection(auth) ? { ...withoutProtection(auth), revision: auth.revision + 1 } : auth,
   'add-user'(auth, { user, passwordHash }) {
     if (user === '') return 'user-empty';
     if (auth.users.has(user)) return 'user-exists';
@@ -148,7 +153,7 @@ export const isAuthAction = (text: string): text is AuthChange['action'] => Obje
 
 /** These exist from state version 18 on. */
 export const changesProtection = ({ action }: AuthChange): boolean =>
-  action === 'protect' || action === 'unprotect';
+  action === 'protect' || action === 'require-certificates' || action === 'unprotect';
 
 /** Returns the same object if the change has no effect. */
 export function changeAuth(auth: Auth, change: AuthChange): Auth | StoreRefusal {

@@ -67,9 +67,17 @@ export const loginFromWire = ({ user, tokenHash, revision }: wire.Login): Login 
   revision,
 });
 
-const authToWire = ({ isEnabled, isProtected, revision, users, roles }: Auth): wire.Auth => ({
+const authToWire = ({
   isEnabled,
   isProtected,
+  needsCertificates,
+  revision,
+  users,
+  roles,
+}: Auth): wire.Auth => ({
+  isEnabled,
+  isProtected,
+  needsCertificates,
   revision,
   users: byName(users).map(([name, user]) => ({
     name: bytesOf(name),
@@ -83,9 +91,17 @@ const authToWire = ({ isEnabled, isProtected, revision, users, roles }: Auth): w
   })),
 });
 
-const authFromWire = ({ isEnabled, isProtected, revision, users, roles }: wire.Auth): Auth => ({
+const authFromWire = ({
+  isEnabled,
+  isProtected,
+  needsCertificates,
+  revision,
+  users,
+  roles,
+}: wire.Auth): Auth => ({
   isEnabled,
   ...(isProtected === true && { isProtected }),
+  ...(needsCertificates === true && { needsCertificates }),
   revision,
   users: new Map(
     users.map(({ name, passwordHash, roles: held, tokensFrom }) => [

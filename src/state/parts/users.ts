@@ -23,7 +23,10 @@ export function applyAuthChange(state: State, change: AuthChange, store: Version
   if (changesProtection(change) && !state.version.recordsProtection) return notAvailable;
   const next = withAuthChange(state.administration, change);
   if (typeof next === 'string') return { kind: 'stored', outcome: next };
-  state.administration = change.action === 'protect' ? withOwnAuthChange(state.administration, next) : next;
+  state.administration =
+    changesProtection(change) && change.action !== 'unprotect'
+      ? withOwnAuthChange(state.administration, next)
+      : next;
   return { kind: 'stored', outcome: unchanged(store) };
 }
 

@@ -11,7 +11,7 @@ import {
 } from '../../../gen/synod/shard/v1/state.js';
 import type { Sliced } from '../../runtime/time-slices.js';
 import { isClosed, type Administration } from '../administration.js';
-import { withoutProtection, withProtectionOf } from '../auth/auth.js';
+import { hasProtection, withoutProtection, withProtectionOf } from '../auth/auth.js';
 import { holdsLeases } from '../import/changeover.js';
 import { decodeAdministration } from '../codec/administration-wire.js';
 import { untilCompacted } from '../mvcc/history.js';
@@ -85,12 +85,13 @@ function withCopy(
   if (sharding === undefined || ![0, group].includes(sharding.group)) return `this is not group ${group}`;
   const { auth: copied, fence } = decodeAdministration(copy.administration);
   const auth = version.recordsProtection ? copied : withoutProtection(copied);
-  if (auth.isProtected === true) result.isProtected = true;
+  if (hasProtection(auth)) result.isProtected = true;
   const next = { ...before, auth, fence, sharding: { ...sharding, group, map } };
   if (sharding.group !== 0) {
     if (copyStamp(next) > copyStamp(before)) return next;
     // The group can have taken these users before its state version had the mark.
-    const addsMark = auth.revision === before.auth.revision && auth.isProtected !== before.auth.isProtected;
+    const addsMark =
+      auth.revision === before.auth.revision && hasProtection(auth) !== hasProtection(before.auth);
     return addsMark ? { ...before, auth: withProtectionOf(auth, before.auth) } : before;
   }
   store.advance(copy.revision);

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { writeFile } from 'node:fs/promises';
+import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { AuthService, ClusterService, KVService, type WatchResponse } from '../../../gen/etcdserverpb/rpc.js';
 import { AccessServiceService } from '../../../gen/synod/admin/v1/admin.js';
@@ -218,6 +218,36 @@ describe('a protected cluster', () => {
       await startAlone([...cluster, ...(await writeAccessFile('new.json', 'new-token'))], 'restored');
       expect((await asOperator(1, 'get', 'secret')).stdout).to.equal('value\n');
     });
+
+  it('serves no client at a replica that has lost --tls-ca, if only certificates protect it', async () => {
+    await runCommand(['certs', pathOf('tls')]);
+    const file = (name: string) => pathOf(`tls/${name}`);
+    const open = [
+      '--listen',
+      at(1).replace('127.0.0.1', '0.0.0.0'),
+      '--tls-cert',
+      file('server.crt'),
+      '--tls-key',
+      file('server.key'),
+    ];
+    const stranger = ['--endpoints', at(1), '--ca', file('ca.crt')];
+    const owner = [...stranger, '--cert', file('client.crt'), '--key', file('client.key')];
+    await launch(1, peersOf(1), [...open, '--tls-ca', file('ca.crt'), '--trail-dir', pathOf('trail')]);
+    await runClient(['put', 'secret', 'value', ...owner]);
+    await until('the cluster has the mark', hangLimitMs, async () => {
+      const texts = await Promise.all(
+        (await readdir(pathOf('trail'))).map((name) => readFile(pathOf(`trail/${name}`), 'utf8')),
+      );
+      return texts.join().includes('require-certificates') || undefined;
+    });
+
+    await launch(1, peersOf(1), open);
+    await running.get(1)!.printed('stderr', /restart it with --tls-ca/);
+    const refused = await runClient(['get', 'secret', ...stranger, '--timeout', '1s']);
+    expect([refused.stdout, refused.exitCode]).to.deep.equal(['', 2]);
+    await launch(1, peersOf(1), [...open, '--insecure']);
+    expect((await runClient(['get', 'secret', ...stranger])).stdout).to.equal('value\n');
+  });
 
   it('shows in its status that the access files differ', async () => {
     const other = await writeAccessFile('other.json', 'former-token');

@@ -276,6 +276,7 @@ export const fieldKinds: Readonly<Record<string, Readonly<Record<string, Kind>>>
     users: 'any',
     roles: 'any',
     is_protected: 'any',
+    needs_certificates: 'any',
   },
   'synod.admin.v1.User': { name: 'key', password_hash: 'text', roles: 'text', tokens_from: 'number' },
   'synod.admin.v1.Role': { name: 'key', permissions: 'any' },

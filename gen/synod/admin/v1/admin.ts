@@ -454,7 +454,14 @@ export interface Auth {
   users: User[];
   roles: Role[];
   /** From state version 18 on, and absent unless a replica has served with an access file. */
-  isProtected?: boolean | undefined;
+  isProtected?:
+    | boolean
+    | undefined;
+  /**
+   * From state version 18 on, and absent unless a replica has required certificates from
+   * the clients on other machines.
+   */
+  needsCertificates?: boolean | undefined;
 }
 
 export interface User {
@@ -3357,7 +3364,7 @@ export const ImportedPart: MessageFns<ImportedPart> = {
 };
 
 function createBaseAuth(): Auth {
-  return { isEnabled: false, revision: 0, users: [], roles: [], isProtected: undefined };
+  return { isEnabled: false, revision: 0, users: [], roles: [], isProtected: undefined, needsCertificates: undefined };
 }
 
 export const Auth: MessageFns<Auth> = {
@@ -3376,6 +3383,9 @@ export const Auth: MessageFns<Auth> = {
     }
     if (message.isProtected !== undefined) {
       writer.uint32(40).bool(message.isProtected);
+    }
+    if (message.needsCertificates !== undefined) {
+      writer.uint32(48).bool(message.needsCertificates);
     }
     return writer;
   },
@@ -3431,6 +3441,14 @@ export const Auth: MessageFns<Auth> = {
             }
 
             message.isProtected = reader.bool();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.needsCertificates = reader.bool();
             continue;
           }
         }
