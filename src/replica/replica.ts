@@ -1,11 +1,6 @@
 import type { MemoryPlan } from '../runtime/memory-plan.js';
-import {
-  closureOf,
-  isClosed,
-  missingAccessFile,
-  needsAccessFile,
-  type Login,
-} from '../state/administration.js';
+import { closureOf, isClosed, type Login } from '../state/administration.js';
+import { missingProtection } from '../state/auth/protection.js';
 import type { SavedKeys } from '../state/snapshot/saved-keys.js';
 import type { StateView } from '../state/snapshot/writer.js';
 import { isHeld } from '../state/import/changeover.js';
@@ -496,8 +491,7 @@ export class Replica<Opened extends Engine = Engine> {
 
   /** Such a replica still votes. */
   get #accessTrouble(): string {
-    const isMissing = this.#settings.lacksAccessFile === true && needsAccessFile(this.#state.administration);
-    return isMissing ? missingAccessFile : '';
+    return missingProtection(this.#state.administration, this.#settings);
   }
 
   /** A trial is closed to clients, so slow reads must not take the replica away from the import. */

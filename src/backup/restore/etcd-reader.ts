@@ -6,7 +6,6 @@ import { ownBucket } from '../../etcd-data/messages.js';
 import { hashFile } from '../../nodejs/file-hash.js';
 import { errorMessage } from '../../runtime/errors.js';
 import type { Files } from '../../runtime/files.js';
-import { withProtectionOf } from '../../state/auth/auth.js';
 import { historyOf } from '../../state/history-id.js';
 import { UnsupportedSnapshot } from '../../state/snapshot/format.js';
 import { damaged, isExplained, SnapshotError } from './errors.js';
@@ -49,7 +48,7 @@ export class EtcdReader implements SnapshotReader {
       clusterId: header?.clusterId ?? '',
       history: historyOf(header, administration),
       quotas: administration.quotas,
-      auth: withProtectionOf(administration.auth, await database.auth()),
+      auth: await database.auth(),
       leases: await database.leases(),
       readChanges: (use) =>
         withFile(path, async (file) => use((await EtcdDatabase.open(file)).changes()), files),

@@ -245,6 +245,9 @@ describe('a protected cluster', () => {
     await running.get(1)!.printed('stderr', /restart it with --tls-ca/);
     const refused = await runClient(['get', 'secret', ...stranger, '--timeout', '1s']);
     expect([refused.stdout, refused.exitCode]).to.deep.equal(['', 2]);
+    expect((await runClient(['status', '--json', ...stranger])).stdout).to.include(
+      'restart it with --tls-ca',
+    );
     await launch(1, peersOf(1), [...open, '--insecure']);
     expect((await runClient(['get', 'secret', ...stranger])).stdout).to.equal('value\n');
   });
