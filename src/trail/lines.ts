@@ -55,6 +55,18 @@ export function bytesFields(name: string, binary: string | undefined): Fields {
   };
 }
 
+/** A line can have four such fields. */
+const nameLimitBytes = 512;
+
+/** As `bytesFields`, but a long name is cut, and a further field then has its length. */
+export function nameFields(name: string, binary: string | undefined): Fields {
+  if (binary === undefined || binary.length <= nameLimitBytes) return bytesFields(name, binary);
+  return { ...bytesFields(name, binary.slice(0, nameLimitBytes)), [`${name}Bytes`]: binary.length };
+}
+
+/** A key that is too long for a line is divided into parts of this size. The field `key` has the first one. */
+export const keyPartBytes = 1024;
+
 const needsEscape = /[^ !#-[\]-~]/;
 
 export const keyField = (key: string): string =>
@@ -65,6 +77,7 @@ export const escaped = (text: string): string => json(text).slice(1, -1);
 
 /** Returns bytes that each line with such a key has. */
 export function keyNeedle(key: Buffer, isPrefix: boolean): Buffer {
+  if (key.length > keyPartBytes) return keyNeedle(key.subarray(0, keyPartBytes), true);
   if (!isPrefix) return Buffer.from(`"key":"${escaped(key.toString())}"`);
   // A prefix can end within a character.
   const certain = isUtf8(key)
@@ -106,14 +119,38 @@ export interface Mark {
 
 const isFields = (value: unknown): value is Fields => typeof value === 'object' && value !== null;
 
-/** Returns undefined for a damaged line. */
-export function parseLine(content: Buffer, start: number): Fields | undefined {
+function fieldsAt(content: Buffer, start: number): Fields | undefined {
   try {
     const value: unknown = JSON.parse(content.toString('utf8', start, content.indexOf(newline, start)));
     return isFields(value) ? value : undefined;
   } catch {
     return undefined;
   }
+}
+
+/** Returns undefined for a damaged line. A long key is completed from the lines before. */
+export function parseLine(content: Buffer, start: number): Fields | undefined {
+  const line = fieldsAt(content, start);
+  const { keys, keyParts } = line ?? {};
+  if (keyParts === undefined || !Array.isArray(keys)) return line;
+  const first: unknown = keys[0];
+  const parts = keyPartsBefore(content, start, countIn(keyParts));
+  if (parts === undefined || !isFields(first)) return undefined;
+  const keyBase64 = Buffer.concat([bytesIn(first, 'key'), ...parts]).toString('base64');
+  return { ...line, keys: [{ ...first, keyBase64 }] };
+}
+
+/** Returns undefined if a part is missing. */
+function keyPartsBefore(content: Buffer, start: number, count: number): Buffer[] | undefined {
+  const parts: Buffer[] = [];
+  for (let position = start; parts.length < count;) {
+    if (position === 0) return undefined;
+    position = lineStart(content, position - 1);
+    const line = fieldsAt(content, position);
+    if (typeof line?.['keyPart'] !== 'string') return undefined;
+    parts.push(bytesIn(line, 'keyPart'));
+  }
+  return parts.reverse();
 }
 
 /** The start of the line that has a position. */

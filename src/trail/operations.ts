@@ -8,7 +8,7 @@ import type { LeaseId } from '../state/mvcc/version.js';
 import type { Result } from '../state/operation.js';
 import type { State } from '../state/state.js';
 import type { Entry, Write } from '../state/writes/entry.js';
-import { bytesFields, fieldsText, type Fields } from './lines.js';
+import { fieldsText, nameFields, type Fields } from './lines.js';
 
 /** The parts of the state that show whether a command without keys has had an effect. */
 export interface Settings extends Pick<State, 'administration' | 'membership' | 'limits' | 'version'> {
@@ -41,11 +41,11 @@ function authFields({ action, user, role, permission }: AuthChange): Fields {
   const access = Object.entries(permissionTypes).find(([, type]) => type === permission?.type)?.[0];
   return {
     operation: action === 'enable' || action === 'disable' ? `${action}-auth` : action,
-    ...bytesFields('name', user === '' ? undefined : user),
-    ...bytesFields('role', role === '' ? undefined : role),
+    ...nameFields('name', user === '' ? undefined : user),
+    ...nameFields('role', role === '' ? undefined : role),
     access: action === 'grant-permission' ? access : undefined,
-    ...bytesFields('rangeStart', permission?.key),
-    ...bytesFields('rangeEnd', permission?.end),
+    ...nameFields('rangeStart', permission?.key),
+    ...nameFields('rangeEnd', permission?.end),
   };
 }
 
@@ -68,7 +68,7 @@ function writeFields({ operation }: Write): Fields {
         operation.change;
       return {
         operation: isRemoval ? 'remove-quota' : 'set-quota',
-        ...bytesFields('prefix', prefix),
+        ...nameFields('prefix', prefix),
         limitBytes,
         limitKeys,
         rateBytesPerSecond,

@@ -1,5 +1,5 @@
 import { callerNamed, type Caller } from '../../replicated-log/authors-wire.js';
-import { certificateName } from '../../rpc/certificate-name.js';
+import { certificateAuthor } from '../../rpc/certificate-name.js';
 import type { MethodContext } from './context.js';
 
 export function hostOf(connection: object): string {
@@ -37,7 +37,7 @@ export function callerOf(
   if (user === undefined) return undefined;
   const last = lastCallers.get(connection);
   if (last?.user === user) return last.caller;
-  const caller = sharedCaller(user || (certificateName(connection) ?? ''), hostOf(connection));
+  const caller = sharedCaller(user || (certificateAuthor(connection) ?? ''), hostOf(connection));
   lastCallers.set(connection, { user, caller });
   return caller;
 }
