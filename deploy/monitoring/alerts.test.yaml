@@ -253,6 +253,8 @@ tests:
         values: '0x9 1x60'
       - series: 'synod_trail_gaps_total{job="synod",instance="emptied",reason="altered"}'
         values: '0x9 1x60'
+      - series: 'synod_trail_displaced_files_total{job="synod",instance="crowded"}'
+        values: '0x9 1x60'
       - series: 'synod_trail_gaps_total{job="synod",instance="crashed",reason="crash"}'
         values: '0x9 1x60'
       - series: 'process_start_time_seconds{job="synod",instance="crashed"}'
@@ -269,6 +271,7 @@ tests:
           - { labels: '{instance="full"}', value: 1 }
           - { labels: '{instance="slow"}', value: 1 }
           - { labels: '{instance="emptied"}', value: 1 }
+          - { labels: '{instance="crowded"}', value: 1 }
           - { labels: '{instance="crashed"}', value: 1 }
       - expr: count by (instance) (ALERTS{alertstate="firing"})
         eval_time: 60m

@@ -152,11 +152,12 @@ groups:
         expr: >-
           min_over_time(synod_trail_failing[1m]) == 1
           or max without (reason) (increase(synod_trail_gaps_total{reason=~"overflow|snapshot|altered"}[30m])) > 0
+          or increase(synod_trail_displaced_files_total[30m]) > 0
           or (max without (reason) (synod_trail_gaps_total{reason="crash"}) > 0 and time() - process_start_time_seconds < 1800)
         labels: { severity: warning }
         annotations:
           summary: 'The audit trail of {{ $labels.instance }} cannot be written, or has lost changes.'
-          description: The log events trail-failed and trail-gap have the cause. Check the space and the speed of --trail-dir.
+          description: The log events trail-failed, trail-gap and trail-pruned have the cause. Check the space and the speed of --trail-dir.
       - alert: SynodMoveStuck
         expr: >-
           increase(synod_shard_moves_total{outcome="cancelled"}[10m]) > 5

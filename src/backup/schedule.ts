@@ -10,7 +10,7 @@ import { FileNames, ownerOf, pathOf, stampLeadLimitMs, suffixes } from './archiv
 import { BackupDirectory, type OwnBackup } from './retention.js';
 import { BackupHealth, type RestorableMoment } from './health.js';
 import { realHost } from './host.js';
-import { failureFields } from './space.js';
+import { failureFields, SpaceReserved } from './space.js';
 import { BackupWatch } from './watch.js';
 import { heldRevision } from './restore/reader.js';
 
@@ -46,6 +46,8 @@ export class Backups {
   #problem = '';
   /** Whether the last attempt has failed for lack of space. */
   #isFull = false;
+  /** Whether the last check has found that the data needs the space of older backups. */
+  #isCrowdingData = false;
 
   constructor(
     readonly options: Required<BackupOptions>,
@@ -127,6 +129,7 @@ export class Backups {
   async #keepChecking(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       await this.#check();
+      if (this.host.isCrowdingData) this.#isCrowdingData = await this.watch.track(this.host.isCrowdingData);
       await this.host.clock.sleep(checkIntervalMs, signal);
     }
   }
@@ -154,7 +157,13 @@ export class Backups {
     let retryMs = 0;
     let retryDelayMs = 0;
     let chainlessSinceMs = clock.now();
+    let yieldMs = 0;
     while (!signal.aborted) {
+      if (this.#isCrowdingData && clock.now() >= yieldMs) {
+        await this.#yieldSpace(signal);
+        // If the newest backup is damaged, each attempt reads it in vain.
+        yieldMs = clock.now() + retryLimitMs;
+      }
       const startMs = clock.now();
       const lacksChain = archive && this.#archiver?.chain === undefined;
       if (!lacksChain || !this.#isActive() || this.#archiver?.isComparing) chainlessSinceMs = startMs;
@@ -169,6 +178,17 @@ export class Backups {
         retryMs = startMs + retryDelayMs;
       }
       await clock.sleep(pollMs, signal);
+    }
+  }
+
+  /** Halves the number of backups until the data has room. Each round verifies the newest whole one, which stays. */
+  async #yieldSpace(signal: AbortSignal): Promise<void> {
+    const found = await this.#directory.list().catch(() => undefined);
+    for (let keep = found?.backups.length ?? 0; keep > 1 && (await this.host.isCrowdingData?.());) {
+      keep = Math.floor(keep / 2);
+      this.#problem = 'old backups were deleted to leave space for the data';
+      this.logger.warn('backup-pruned', 'deleting old backups to leave space for the data', { keep });
+      await this.#prune(keep, signal);
     }
   }
 
@@ -194,6 +214,7 @@ export class Backups {
       this.#problem = this.#isFull
         ? 'the backup directory is full'
         : 'the backup directory lacks a backup that is due; see backup-failed in the log';
+      if (error instanceof SpaceReserved) this.#problem = 'backups are paused to leave space for the data';
       this.logger.error('backup-failed', 'cannot save a backup', failureFields(error));
       return false;
     }

@@ -26,6 +26,11 @@ export interface DirectoryLock {
   release(): Promise<void>;
 }
 
+interface FileIdentity {
+  readonly dev: bigint;
+  readonly ino: bigint;
+}
+
 /** FUSE serves local file systems as well as shared ones, and only the operator knows which kind this is. */
 export const allowFuseVariable = 'SYNOD_ALLOW_FUSE';
 
@@ -61,11 +66,16 @@ export async function lockDirectory(
 /**
  * A weaker lock, which leaves no file and works on any file system. On Linux, it excludes the processes of one network namespace
  * that have the same purpose. On macOS, it excludes all processes. Other systems have no such lock.
+ * @param identity of the directory, if the caller has it
  * @throws DirectoryInUse
  */
-export async function lockLocally(directory: string, purpose: string): Promise<DirectoryLock | undefined> {
+export async function lockLocally(
+  directory: string,
+  purpose: string,
+  identity?: FileIdentity,
+): Promise<DirectoryLock | undefined> {
   if (process.platform !== 'linux') return holdFlock(directory, directory);
-  return holdAbstractSocket(directory, `synod-${purpose}`);
+  return holdAbstractSocket(directory, `synod-${purpose}`, identity);
 }
 
 /** Removes the lock of a directory whose files have moved. The caller holds it. Files of other programs stay, with their folder. */
@@ -178,8 +188,12 @@ async function linkUnlessTaken(from: string, to: string): Promise<boolean> {
 }
 
 /** Holds a socket without a file, which is named after device and inode. @throws DirectoryInUse */
-async function holdAbstractSocket(directory: string, name: string): Promise<DirectoryLock> {
-  const { dev, ino } = await stat(directory, { bigint: true });
+async function holdAbstractSocket(
+  directory: string,
+  name: string,
+  identity?: FileIdentity,
+): Promise<DirectoryLock> {
+  const { dev, ino } = identity ?? (await stat(directory, { bigint: true }));
   try {
     return await holdAbstractName(`${name}-${dev}-${ino}`);
   } catch (error) {

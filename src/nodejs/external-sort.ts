@@ -3,10 +3,12 @@
  * data remains if the process is killed. A few items need no file.
  */
 
-import { mkdtemp, open, rm, type FileHandle } from 'node:fs/promises';
+import { randomUUID } from 'node:crypto';
+import fs from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { deserialize, serialize } from 'node:v8';
+import type { Files, OpenFile } from '../runtime/files.js';
 
 export interface SortOptions<Item> {
   /** Default: the items keep their order. */
@@ -15,11 +17,13 @@ export interface SortOptions<Item> {
   readonly bytesOf: (item: Item) => number;
   /** Default: that of the system for temporary files. */
   readonly directory?: string | undefined;
+  /** The file system that has the directory. */
+  readonly files?: Files;
   readonly memoryBytes?: number;
 }
 
 interface Run {
-  readonly file: FileHandle;
+  readonly file: OpenFile;
   /** How often its items have been merged. */
   readonly level: number;
 }
@@ -31,12 +35,12 @@ const lengthBytes = 4;
 /** Each run of a merge has a block in memory. */
 const mergedRunsLimit = 8;
 
-async function namelessFile(parent: string): Promise<FileHandle> {
-  const directory = await mkdtemp(join(parent, 'synod-sort-'));
-  return open(join(directory, 'run'), 'ax+', 0o600).finally(() => rm(directory, { recursive: true }));
+function namelessFile(directory: string, files: Files): Promise<OpenFile> {
+  const path = join(directory, `synod-sort-${randomUUID()}`);
+  return files.open(path, 'wx+', 0o600).finally(() => files.rm(path, { force: true }));
 }
 
-async function appendBlock(file: FileHandle, items: readonly unknown[]): Promise<void> {
+async function appendBlock(file: OpenFile, items: readonly unknown[]): Promise<void> {
   const block = Buffer.concat([Buffer.alloc(lengthBytes), serialize(items)]);
   block.writeUInt32LE(block.length - lengthBytes);
   await file.appendFile(block);
@@ -46,7 +50,8 @@ async function* itemsIn<Item>({ file }: Run): AsyncGenerator<Item, void> {
   const { size } = await file.stat();
   let position = 0;
   const read = async (length: number): Promise<Buffer> => {
-    const { buffer, bytesRead } = await file.read(Buffer.allocUnsafe(length), 0, length, position);
+    const buffer = Buffer.allocUnsafe(length);
+    const { bytesRead } = await file.read(buffer, 0, length, position);
     if (bytesRead < length) throw new Error('a temporary file is incomplete');
     position += length;
     return buffer;
@@ -100,7 +105,7 @@ export class ExternalSort<Item extends object> {
   }
 
   async #addRun(items: Iterable<Item> | AsyncIterable<Item>, level: number): Promise<void> {
-    const file = await namelessFile(this.options.directory ?? tmpdir());
+    const file = await namelessFile(this.options.directory ?? tmpdir(), this.options.files ?? fs);
     this.#runs.push({ file, level });
     const block: Item[] = [];
     let bytes = 0;

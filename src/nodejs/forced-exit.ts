@@ -34,6 +34,9 @@ const ignoreFailure = (): void => undefined;
 
 let hasAbandonedWork = false;
 
+/** The workers that are within a file operation. */
+export const blockingThreads = new Set<Worker>();
+
 /** Declares that the process will exit without waiting for work that may block a thread. */
 export function abandonWork(): void {
   hasAbandonedWork = true;
@@ -65,7 +68,7 @@ function watchSignal(): void {
 /** An exit stops the workers first, so only another process can watch it. */
 function watchExit(): void {
   const hasFileOperation = process.getActiveResourcesInfo().some((name) => name.includes('Req'));
-  if (!hasAbandonedWork && !hasFileOperation) return;
+  if (!hasAbandonedWork && !hasFileOperation && blockingThreads.size === 0) return;
   spawn(process.execPath, ['--eval', exitWatcher], {
     cwd: '/',
     env: { ...process.env, NODE_OPTIONS: '' },

@@ -15,12 +15,11 @@ const tooMany = (): CallError =>
     retryAfterMs: 500,
   });
 
+/** All replicas of a process share them, as they share its threads. */
+const turns = { queues: new Map<object, (() => void)[]>(), waiting: 0, running: 0 };
+
 /** Runs bcrypt off the event loop. Connections take turns, so one that guesses passwords does not lock the others out. */
 export class BcryptPasswords implements Passwords {
-  readonly #queues = new Map<object, (() => void)[]>();
-  #waiting = 0;
-  #running = 0;
-
   constructor(private readonly cost: number) {}
 
   hash(password: string, attempt: Attempt): Promise<string> {
@@ -39,7 +38,7 @@ export class BcryptPasswords implements Passwords {
     { connection, signal }: Attempt,
     work: (bcrypt: typeof Bcrypt) => Promise<Value>,
   ): Promise<Value> {
-    if (this.#running < runningLimit) this.#running += 1;
+    if (turns.running < runningLimit) turns.running += 1;
     else await this.#wait(connection);
     try {
       if (signal.aborted)
@@ -51,21 +50,21 @@ export class BcryptPasswords implements Passwords {
   }
 
   #wait(connection: object): Promise<void> {
-    const queue = this.#queues.get(connection) ?? [];
-    if (this.#waiting >= waitingLimit || queue.length >= connectionLimit) throw tooMany();
-    this.#waiting += 1;
-    this.#queues.set(connection, queue);
+    const queue = turns.queues.get(connection) ?? [];
+    if (turns.waiting >= waitingLimit || queue.length >= connectionLimit) throw tooMany();
+    turns.waiting += 1;
+    turns.queues.set(connection, queue);
     return new Promise((resolve) => queue.push(resolve));
   }
 
   #passTurn(): void {
-    for (const [connection, queue] of this.#queues) {
-      this.#waiting -= 1;
+    for (const [connection, queue] of turns.queues) {
+      turns.waiting -= 1;
       queue.shift()?.();
-      this.#queues.delete(connection);
-      if (queue.length > 0) this.#queues.set(connection, queue);
+      turns.queues.delete(connection);
+      if (queue.length > 0) turns.queues.set(connection, queue);
       return;
     }
-    this.#running -= 1;
+    turns.running -= 1;
   }
 }

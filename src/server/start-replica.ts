@@ -1,6 +1,9 @@
 import { recordProtection, reportMissingProtection } from '../api/access/protection.js';
 import { compactByPolicy } from '../api/etcd/auto-compaction.js';
+import { databaseSize } from '../api/etcd/maintenance.js';
 import { realClock } from '../nodejs/clock.js';
+import type { DataPlace } from '../nodejs/data-reserve.js';
+import { FileThread } from '../nodejs/file-thread.js';
 import { leastMemoryBytes, memoryLimitBytes, usableHeapBytes } from '../nodejs/memory.js';
 import { realRandom } from '../nodejs/random.js';
 import { RelayKeeper } from '../replica/relay-mode.js';
@@ -10,6 +13,7 @@ import { formatAddress } from '../rpc/address.js';
 import type { Logger } from '../runtime/logger.js';
 import { protectionGapsOf, requiresCertificates } from './access.js';
 import { reachableAddress } from './addresses.js';
+import { hostBesideData } from '../backup/host.js';
 import { Backups } from '../backup/schedule.js';
 import { derivedClusterId } from '../bootstrap/cluster-id.js';
 import { replicaConfig, type ReplicaConfig } from './config.js';
@@ -30,7 +34,7 @@ import { runningReplica, type RunningReplica } from './services/client-services.
 import { servePeer } from '../bootstrap/peer-service.js';
 import { checkStateFiles } from './state-file-check.js';
 import { openJoinedStorage, openStorage, type JoinedStorage, type ReplicaStorage } from './storage.js';
-import { TrailDirectory } from './trail.js';
+import { TrailDirectory } from './trail-directory.js';
 
 export type { JoinClusterOptions, SingleReplicaOptions, StartReplicaOptions };
 
@@ -86,7 +90,13 @@ export async function runReplica(config: ReplicaConfig): Promise<VotingReplica> 
   let backingUp: Promise<void> | undefined;
   let moving: Promise<void> | undefined;
   const storage = await storageFor(config, node, (error) => (replica?.fail ?? config.onFailure)(error));
-  const trailDirectory = config.trail && new TrailDirectory(config.trail.directory);
+  const dataPlace = (): DataPlace | undefined =>
+    storage.files && {
+      directory: storage.files.path,
+      storeBytes: replica ? databaseSize(replica.view(), 0).totalBytes : 0,
+    };
+  const trailDirectory = config.trail && new TrailDirectory(config.trail.directory, dataPlace);
+  const backupThread = config.backups && new FileThread();
   const close = async () => {
     closing.abort();
     await node.close(() => replica?.close() ?? storage.directory?.log.close());
@@ -95,6 +105,7 @@ export async function runReplica(config: ReplicaConfig): Promise<VotingReplica> 
     await storage.release();
     await trailDirectory?.release();
     await backingUp;
+    backupThread?.close();
   };
   try {
     warnOfLowMemory(logger);
@@ -112,6 +123,7 @@ export async function runReplica(config: ReplicaConfig): Promise<VotingReplica> 
     const trail = trailDirectory && {
       disk: trailDirectory.disk,
       sizeOf: trailDirectory.sizeOf,
+      spareBytes: trailDirectory.spareBytes,
       limitBytes: config.trail.maxBytes ?? defaultTrailBytes,
       ageLimitMs: config.trail.maxAgeMs,
     };
@@ -145,12 +157,15 @@ export async function runReplica(config: ReplicaConfig): Promise<VotingReplica> 
     }).start();
     if (cluster.kind === 'founder') void warnOfMissingFounders(replica, logger, closing.signal);
     moving = storage.files && moveWhenRaised(storage.files, replica, logger, closing.signal);
-    node.monitoring.backups = config.backups && new Backups(config.backups, replica, logger);
+    if (config.backups !== undefined && backupThread !== undefined) {
+      const host = hostBesideData(config.backups.directory, backupThread, dataPlace);
+      node.monitoring.backups = new Backups(config.backups, replica, logger, host);
+    }
     const trailWriter = replica.trail?.writer;
-    const trailTrouble = (): string =>
-      trailWriter?.isFailing === true ? 'the audit trail cannot be written; check its directory' : '';
     replica.warning = () =>
-      [node.monitoring.backups?.trouble, trailTrouble(), node.accessTrouble].filter(Boolean).join(', and ');
+      [node.monitoring.backups?.trouble, trailWriter?.trouble, node.accessTrouble]
+        .filter(Boolean)
+        .join(', and ');
     backingUp = node.monitoring.backups?.run(closing.signal);
     reportMissingProtection(replica, gaps, logger);
     if (config.access !== undefined) void recordProtection(replica, 'protect', realClock, closing.signal);

@@ -1,9 +1,4 @@
-import { stat } from 'node:fs/promises';
-import { join, resolve } from 'node:path';
-import { DirectoryInUse, lockLocally, type DirectoryLock } from '../nodejs/directory-lock.js';
-import { makeDirectories } from '../nodejs/directory.js';
-import { codeOf, nodeDisk } from '../nodejs/disk.js';
-import type { Disk } from '../storage/disk.js';
+import { resolve } from 'node:path';
 import { defaultTrailBytes, leastTrailBytes } from '../bootstrap/defaults.js';
 import { checkPositive, OptionsError } from '../bootstrap/members.js';
 
@@ -34,52 +29,4 @@ export function checkTrail(options: TrailOptions, dataDirectory: string | undefi
     );
   if (maxAgeMs !== undefined) checkPositive('trail.maxAgeMs', maxAgeMs);
   return { directory, maxBytes, maxAgeMs };
-}
-
-/** The directory of a trail. It is created and locked when the trail first lists it, so no problem with it keeps a replica from starting. */
-export class TrailDirectory {
-  readonly disk: Disk;
-  readonly #path: string;
-  #lock: DirectoryLock | undefined;
-  #isPrepared = false;
-  #isReleased = false;
-
-  constructor(path: string) {
-    this.#path = resolve(path);
-    const disk = nodeDisk(this.#path);
-    this.disk = { ...disk, list: () => this.#prepare().then(() => disk.list()) };
-  }
-
-  /** Returns 0 for a missing file. Creates the directory again if that was removed too. */
-  readonly sizeOf = async (name: string): Promise<number> => {
-    try {
-      return (await stat(join(this.#path, name))).size;
-    } catch (error) {
-      if (codeOf(error) !== 'ENOENT') throw error;
-      await this.#prepare();
-      return 0;
-    }
-  };
-
-  async release(): Promise<void> {
-    const lock = this.#lock;
-    this.#lock = undefined;
-    this.#isReleased = true;
-    await lock?.release();
-  }
-
-  async #prepare(): Promise<void> {
-    const isNew = (await makeDirectories(this.#path)) !== undefined;
-    if (this.#isPrepared && !isNew) return;
-    this.#isPrepared = false;
-    await this.#lock?.release();
-    this.#lock = undefined;
-    this.#lock = await lockLocally(this.#path, 'trail').catch((error: unknown) => {
-      throw error instanceof DirectoryInUse
-        ? new Error(`another replica writes its trail to ${this.#path}`)
-        : error;
-    });
-    this.#isPrepared = true;
-    if (this.#isReleased) await this.release();
-  }
 }

@@ -53,11 +53,19 @@ function describe(disk: Disk, name: string): Promise<TrailFile> {
   }));
 }
 
+const markNeedle = '"type":"mark"';
+
+/** A sync follows each mark, and precedes the next write. So a file was durable through each mark that is not its last line. */
+function syncedBytesOf(content: Buffer): number {
+  const lastLine = lineStart(content, Math.max(0, content.length - 1));
+  return Math.max(0, content.subarray(0, lastLine).lastIndexOf(markNeedle));
+}
+
 /** Cuts what a crash has left incomplete, and returns the rest. After a power cut, any sector since the last sync can be zeros. */
 function cutTornEnd(disk: Disk, { name, bytes }: TrailFile): Promise<Buffer> {
   return withFile(disk, name, async (file) => {
     const content = bufferOf(await file.read(0, bytes));
-    const hole = content.indexOf(0);
+    const hole = content.indexOf(0, syncedBytesOf(content));
     const end = lineStart(content, hole < 0 ? content.length : hole);
     if (end < bytes) await file.truncate(end);
     await file.datasync();
@@ -86,7 +94,13 @@ export interface FoundFiles {
   readonly files: TrailFile[];
   /** Undefined without a usable file. */
   readonly end:
-    | { readonly position: Position; readonly directory: string; readonly logFrame: number }
+    | {
+        readonly position: Position;
+        readonly directory: string;
+        readonly logFrame: number;
+        /** Whether the last file has zeros that no crash explains. */
+        readonly hasHole: boolean;
+      }
     | undefined;
 }
 
@@ -99,9 +113,13 @@ export async function recoverFiles(disk: Disk): Promise<FoundFiles> {
       files.push({ ...last, bytes: content.length });
       await disk.syncDirectory();
       const position = positionIn(content);
-      const lastMark = lineStart(content, Math.max(0, content.lastIndexOf('"type":"mark"')));
+      const lastMark = lineStart(content, Math.max(0, content.lastIndexOf(markNeedle)));
       const logFrame = markOf(parseLine(content, lastMark))?.logFrame ?? 0;
-      return { files, end: last.head && position && { position, directory: last.head.directory, logFrame } };
+      const hasHole = content.includes(0);
+      return {
+        files,
+        end: last.head && position && { position, directory: last.head.directory, logFrame, hasHole },
+      };
     }
     await disk.remove(last.name);
   }

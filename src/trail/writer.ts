@@ -10,7 +10,7 @@ import { errorMessage } from '../runtime/errors.js';
 import type { Logger } from '../runtime/logger.js';
 import type { Disk, DiskFile } from '../storage/disk.js';
 import { nameOf, recoverFiles, type Position, type TrailFile } from './files.js';
-import { gapReasons, headOf, lineOf, parseLine, type GapReason, type Head } from './lines.js';
+import { gapReasons, headOf, lineOf, parseLine, type GapReason } from './lines.js';
 import { beforeFirstSlot, type Point, type Stretch } from './recorder.js';
 
 export interface TrailSettings {
@@ -20,6 +20,8 @@ export interface TrailSettings {
   readonly ageLimitMs?: number | undefined;
   /** Looks a file up by its name, and returns 0 if it is missing. Absent if no other program can change the files. */
   readonly sizeOf?: (name: string) => Promise<number>;
+  /** What the trail may still take of a disk that it shares with the data; negative if it must give up that much. Never rejects. */
+  readonly spareBytes?: () => Promise<number>;
   /** For tests: smaller files, and a smaller queue. */
   readonly fileBytes?: number;
   readonly queueBytes?: number;
@@ -51,6 +53,8 @@ const writeLimitCharacters = 256 * 1024;
 const retryMs = 1000;
 const patienceMs = 1000;
 const hangMs = 5000;
+/** The status reports a deletion for lack of space for this long, and the log has one line for those that follow within it. */
+const displacementNoticeMs = 30 * 60_000;
 
 function costOf(item: Item): number {
   if (typeof item === 'function') return itemOverheadBytes;
@@ -69,6 +73,8 @@ export class TrailWriter {
   readonly gaps = new Map<GapReason, number>(gapReasons.map((reason) => [reason, 0]));
   /** What readers may use. Both change together. */
   written: { readonly files: readonly TrailFile[]; readonly revision: number } = { files: [], revision: 0 };
+  /** The files that this process has deleted to leave space for the data. */
+  displacedFiles = 0;
   readonly #options: WriterOptions;
   #queue: Item[] = [];
   #queuedBytes = 0;
@@ -86,6 +92,9 @@ export class TrailWriter {
   #hasRecords = false;
   /** Whether the files that were found belong to another history. */
   #followsOtherData = false;
+  /** Whether another program has changed the open file. Its records then count as lost. */
+  #isAltered = false;
+  #displacedMs = -Infinity;
   #operationBeganMs: number | undefined;
   #hasFailed = false;
   #isLate = false;
@@ -98,6 +107,16 @@ export class TrailWriter {
 
   get isFailing(): boolean {
     return this.#hasFailed || this.#options.clock.now() - (this.#operationBeganMs ?? Infinity) > hangMs;
+  }
+
+  /** For the status; empty if all is well. */
+  get trouble(): string {
+    if (this.isFailing) return 'the audit trail cannot be written; check its directory';
+    return this.#isDisplaced ? 'the audit trail has deleted old records to leave space for the data' : '';
+  }
+
+  get #isDisplaced(): boolean {
+    return this.#options.clock.now() - this.#displacedMs < displacementNoticeMs;
   }
 
   /** Whether `flush` and `sync` have stopped waiting, or lines are dropped. */
@@ -134,11 +153,11 @@ export class TrailWriter {
   /** Syncs new lines, applies the limit of age, and leaves a file that another program has altered. */
   maintain(): Promise<void> {
     return this.#await(async () => {
-      const { ageLimitMs = Infinity, unixTimeMs, sizeOf } = this.#options;
+      const { ageLimitMs = Infinity, unixTimeMs } = this.#options;
       const ageMs = unixTimeMs() - (this.#files.at(-1)?.head?.timeMs ?? Infinity);
       const isOld = ageMs > ageLimitMs / filesPerLimit && this.#hasRecords;
-      const altered = sizeOf && (await this.#alteredHead(sizeOf));
-      if ((isOld || altered !== undefined) && this.#position.lineCount === 0) await this.#beginFile();
+      await this.#detectAlteration();
+      if ((isOld || this.#isAltered) && this.#position.lineCount === 0) await this.#beginFile();
       await this.#write();
       if (!this.#isSynced) await this.#sync();
       await this.#prune();
@@ -184,6 +203,8 @@ export class TrailWriter {
     this.#isDraining = true;
     try {
       while (this.#queue.length > 0) {
+        // New records must not follow lost ones into a file that no search can use.
+        await this.#detectAlteration();
         for (const item of this.#queue.splice(0)) {
           if (typeof item === 'function') await item();
           else if (typeof item === 'string') await this.#addLine(item);
@@ -220,17 +241,20 @@ export class TrailWriter {
     this.#position = end.position;
     this.#file = await this.#persist(() => disk.open(last.name));
     this.#hasRecords = true;
+    this.#isAltered = end.hasHole;
   }
 
   async #addStretch({ after, through, lines, reason }: Stretch): Promise<void> {
     const { nextSlot, lineCount } = this.#position;
+    // Files that cannot be continued have lost their beginning.
+    const firstReason = this.#files.length > 0 ? 'altered' : 'start';
     if (this.#followsOtherData) await this.#beginFile({ reason: 'restore', after });
-    else if (after.slot >= nextSlot) await this.#beginFile({ reason: this.#file ? reason : 'start', after });
+    else if (after.slot >= nextSlot)
+      await this.#beginFile({ reason: this.#file ? reason : firstReason, after });
     else if (this.#file === undefined) await this.#beginFile();
     if (through.slot < this.#position.nextSlot) return;
     const writtenLines = through.slot === nextSlot && after.slot < nextSlot ? lineCount : 0;
-    if (writtenLines === 0 && lines.length > 0 && this.#isFull(1) && this.#position.lineCount === 0)
-      await this.#beginFile();
+    if (writtenLines === 0 && lines.length > 0 && this.#needsNewFile) await this.#beginFile();
     for (const line of lines.slice(writtenLines)) this.#text += line;
     this.#hasRecords ||= lines.length > 0;
     this.#position = positionAfter(through);
@@ -238,10 +262,14 @@ export class TrailWriter {
 
   async #addLine(line: string): Promise<void> {
     if (this.#file === undefined) return;
-    // The lines of a slot must be in one file.
-    if (this.#isFull(1) && this.#position.lineCount === 0) await this.#beginFile();
+    if (this.#needsNewFile) await this.#beginFile();
     if (!this.#isFull(2)) this.#text += line;
     this.#hasRecords = true;
+  }
+
+  /** The lines of a slot must be in one file. */
+  get #needsNewFile(): boolean {
+    return (this.#isFull(1) || this.#isAltered) && this.#position.lineCount === 0;
   }
 
   #isFull(factor: number): boolean {
@@ -249,19 +277,21 @@ export class TrailWriter {
     return (this.#files.at(-1)?.bytes ?? 0) + this.#text.length >= factor * fileBytes;
   }
 
-  /** Returns the head of the open file if its name no longer leads to what was written. Its records then count as lost. */
-  async #alteredHead(sizeOf: (name: string) => Promise<number>): Promise<Head | undefined> {
+  /** Checks that the name of the open file still leads to what was written. */
+  async #detectAlteration(): Promise<void> {
+    const { sizeOf } = this.#options;
     const last = this.#files.at(-1);
-    if (last === undefined || this.#file === undefined) return undefined;
-    return (await this.#persist(() => sizeOf(last.name))) === last.bytes ? undefined : last.head;
+    if (sizeOf === undefined || last === undefined || this.#file === undefined) return;
+    this.#isAltered ||= (await this.#persist(() => sizeOf(last.name))) !== last.bytes;
   }
 
   /** The previous file is durable before the next one exists, so only the last can be torn. */
   async #beginFile(gap?: { readonly reason: GapReason; readonly after: Point }): Promise<void> {
-    const { disk, identity, unixTimeMs, logFrame, logger, sizeOf } = this.#options;
+    const { disk, identity, unixTimeMs, logFrame, logger } = this.#options;
     await this.#write();
     await this.#datasync();
-    const altered = sizeOf && (await this.#alteredHead(sizeOf));
+    await this.#detectAlteration();
+    const altered = this.#isAltered ? this.#files.at(-1)?.head : undefined;
     await this.#closeFile();
     const { nextSlot, revision } = this.#position;
     const point = gap?.after ?? { slot: nextSlot - 1, revision };
@@ -293,6 +323,7 @@ export class TrailWriter {
     this.#isSynced = false;
     this.#hasRecords = false;
     this.#followsOtherData = false;
+    this.#isAltered = false;
     if (reason !== undefined) {
       this.gaps.set(reason, (this.gaps.get(reason) ?? 0) + 1);
       logger.warn('trail-gap', 'the trail has a gap', {
@@ -339,6 +370,7 @@ export class TrailWriter {
 
   async #prune(): Promise<void> {
     const { disk, limitBytes, ageLimitMs = Infinity, unixTimeMs } = this.#options;
+    await this.#yieldSpace();
     for (;;) {
       const [oldest, next] = this.#files;
       if (oldest === undefined || next === undefined) return;
@@ -349,6 +381,30 @@ export class TrailWriter {
       await this.#persist(async () => {
         if ((await disk.list()).includes(oldest.name)) await disk.remove(oldest.name);
       });
+    }
+  }
+
+  /** Deletes the oldest files while the data lacks its reserve. Never rejects, because it also runs between the attempts of an operation. */
+  async #yieldSpace(): Promise<void> {
+    const { disk, spareBytes, clock, logger } = this.#options;
+    if (spareBytes === undefined || this.#files.length < 2) return;
+    // Some file systems count freed space late, so it is measured only once.
+    let lackingBytes = -(await spareBytes());
+    for (const { name, bytes } of this.#files.slice(0, -1)) {
+      if (lackingBytes <= 0) return;
+      try {
+        await disk.remove(name);
+      } catch {
+        return;
+      }
+      this.#files = this.#files.slice(1);
+      lackingBytes -= bytes;
+      if (!this.#isDisplaced)
+        logger.warn('trail-pruned', 'the trail deletes its oldest files to leave space for the data', {
+          advice: 'move the trail to another disk, enlarge this one, or lower --trail-max-bytes',
+        });
+      this.displacedFiles += 1;
+      this.#displacedMs = clock.now();
     }
   }
 
@@ -375,6 +431,7 @@ export class TrailWriter {
       } finally {
         this.#operationBeganMs = undefined;
       }
+      await this.#yieldSpace();
       await clock.sleep(retryMs);
     }
     throw new Error('the trail is closed');

@@ -256,6 +256,7 @@ export class Archiver {
     const early = new ExternalSort<Run['waiting'][number]>({
       bytesOf: ({ record }) => record.length,
       directory: names.directory,
+      files: host.files,
     });
     const compared = new AbortController();
     const comparing = this.#compare(last, follower, signal).finally(() => compared.abort());

@@ -6,10 +6,13 @@
 
 import { dirname } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
+import { isBoltFile } from '../../etcd-data/bolt-reader.js';
 import { authBuckets } from '../../etcd-data/export.js';
+import { withFile } from '../../etcd-data/file.js';
 import { ExternalSort } from '../../nodejs/external-sort.js';
 import type { ChangeFollower } from '../../replica/change-follower.js';
 import { sameBytes } from '../../runtime/bytes.js';
+import type { Files } from '../../runtime/files.js';
 import { HashSum, sameHash, type Hash64 } from '../../runtime/hash.js';
 import { initialAdministration, type Administration } from '../../state/administration.js';
 import { decodeAdministration, encodeAdministration } from '../../state/codec/administration-wire.js';
@@ -46,10 +49,16 @@ interface Context {
 interface Tail {
   readonly backup: SavedFile;
   readonly segments: readonly Segment[];
+  readonly files: Files;
 }
 
 interface HashedChange extends Hash64 {
   readonly key: string;
+}
+
+/** A scheduled backup has etcd's format. The reader of the other format would bypass `files`. */
+async function openBackup(path: string, files: Files): Promise<SavedFile | undefined> {
+  return (await withFile(path, isBoltFile, files)) ? openSavedFile(path, files) : undefined;
 }
 
 /** Begins with the newest backup that can be opened. */
@@ -63,8 +72,9 @@ async function* tailsOf(last: Segment, { names, watch, signal }: Context): Async
     const [next] = segments;
     if (next === undefined ? segment !== last : !continues(next, segment)) return;
     segments = [segment, ...segments];
-    const backup = await openSavedFile(backupPathOf(file), file.files).catch(() => undefined);
-    if (backup !== undefined) yield { backup: { ...backup, revision: heldRevision(backup) }, segments };
+    const backup = await openBackup(backupPathOf(file), file.files).catch(() => undefined);
+    if (backup !== undefined)
+      yield { backup: { ...backup, revision: heldRevision(backup) }, segments, files: file.files };
   }
 }
 
@@ -75,7 +85,7 @@ function hashedChange(change: ImportedChange): HashedChange {
 
 /** Sums the last change of each key, to which a deletion adds nothing. @throws SnapshotError if a file is damaged */
 async function restoredHash(
-  { backup, segments }: Tail,
+  { backup, segments, files }: Tail,
   revision: number,
   onStep: () => void,
 ): Promise<Hash64> {
@@ -85,6 +95,7 @@ async function restoredHash(
     bytesOf: ({ key }) => key.length,
     // A service may have no other directory with room.
     directory: dirname(backup.path),
+    files,
   });
   // The reader would report a full directory as damage of the backup.
   const sortFailure = new AbortController();

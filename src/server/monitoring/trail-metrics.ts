@@ -11,6 +11,11 @@ export function trailMetrics(trail: Trail | undefined): Family[] {
     ),
     gauge('synod_trail_bytes', 'Size of the files of the trail.', writer?.bytes),
     counter(
+      'synod_trail_displaced_files_total',
+      'Total number of files that the trail has deleted early, to leave space for the data.',
+      writer?.displacedFiles,
+    ),
+    counter(
       'synod_trail_gaps_total',
       'Total number of gaps that the trail has declared.',
       writer && Array.from(writer.gaps, ([reason, count]) => [{ reason }, count] as const),

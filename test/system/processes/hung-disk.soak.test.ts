@@ -1,25 +1,24 @@
-import { execFileSync } from 'node:child_process';
-import { readFile, rm, writeFile } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { expect } from 'chai';
 import { failure, put, range } from '../../api/etcd/etcd-client.js';
 import { hangLimitMs } from '../../support/run-settings.js';
 import { until } from '../../support/until.js';
 import { runCommand } from './command.js';
 import { flaggedCluster, ids, type FlaggedCluster } from './flagged-cluster.js';
+import { HangFiles } from './hang-files.js';
 import { temporaryDirectory } from './temporary-directory.js';
 
-const source = fileURLToPath(new URL('../../../../test/system/processes/hang-files.c', import.meta.url));
 const value = 'v'.repeat(500_000);
 
 describe('replicas whose writes and syncs block', function () {
   this.timeout(3 * hangLimitMs);
   let directory: Awaited<ReturnType<typeof temporaryDirectory>>;
   let cluster: FlaggedCluster;
+  let shim: HangFiles;
   const pathOf = (name: string) => join(directory.path, name);
-  const hang = (prefix: string) => writeFile(pathOf('hang'), prefix);
-  const heal = () => rm(pathOf('hang'), { force: true });
+  const hang = (prefix: string) => shim.hang(prefix);
+  const heal = () => shim.heal();
   const page = (id: number, path: string) => fetch(`http://${cluster.addresses[id - 1]!}${path}`);
   const status = async () => (await runCommand(['status', '--endpoints', cluster.addresses.join()])).stdout;
   const logged = (id: number, event: string) =>
@@ -32,8 +31,7 @@ describe('replicas whose writes and syncs block', function () {
 
   async function start(flags: readonly string[]): Promise<void> {
     cluster = await flaggedCluster([...flags, '--election-timeout', '500ms'], {
-      LD_PRELOAD: pathOf('hang.so'),
-      HANG_FILE: pathOf('hang'),
+      ...shim.environment,
       NODE_OPTIONS: '--max-old-space-size=256',
     });
     await cluster.start();
@@ -55,7 +53,7 @@ describe('replicas whose writes and syncs block', function () {
 
   before(async () => {
     directory = await temporaryDirectory();
-    execFileSync('cc', ['-std=c23', '-shared', '-fPIC', '-o', pathOf('hang.so'), source, '-ldl']);
+    shim = new HangFiles(directory.path);
   });
   afterEach(async () => {
     await cluster.close();
