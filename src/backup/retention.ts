@@ -35,6 +35,8 @@ export interface OwnFiles {
   readonly backups: readonly OwnBackup[];
   /** Files of revisions that continue no backup. */
   readonly baseless: readonly NamedFile[];
+  /** Files of revisions that a crash has left without content. */
+  readonly empty: readonly NamedFile[];
 }
 
 export interface VerifiedBackup {
@@ -49,6 +51,8 @@ export class BackupDirectory {
     private readonly files: Files,
     private readonly registry: Pick<Replica['registry'], 'me' | 'incarnation'>,
     private readonly watch: BackupWatch,
+    /** How long the schedule keeps a backup. */
+    private readonly lifetimeMs: number,
   ) {}
 
   /** Creates the directory, and deletes what an interrupted backup has left. */
@@ -74,6 +78,7 @@ export class BackupDirectory {
           backups.set(file.path, { ...file, isReadable: saver !== undefined, preceding: [], revisions: [] });
       }
       const baseless: NamedFile[] = [];
+      const empty: NamedFile[] = [];
       const lastOfChain = new Map<string, OwnBackup>();
       // A chain's first file begins before its first backup, so it counts as baseless until the next file shows that backup.
       let firstOfChain: NamedFile | undefined;
@@ -84,7 +89,7 @@ export class BackupDirectory {
         if (opening === undefined) {
           // A file that a crash has left empty is of no use. An unreadable one can be of an earlier history.
           if (backup !== undefined) backup.revisions.push(file);
-          else if (problem === undefined) baseless.unshift(file);
+          else if (problem === undefined) empty.push(file);
         } else if (opening.incarnation === incarnation) {
           if (backup !== undefined) {
             lastOfChain.set(opening.chain, backup);
@@ -95,7 +100,7 @@ export class BackupDirectory {
           (lastOfChain.get(opening.chain)?.revisions ?? baseless).push(file);
         } else backups.delete(backupPathOf(file));
       }
-      return { backups: [...backups.values()], baseless };
+      return { backups: [...backups.values()], baseless, empty };
     });
   }
 
@@ -125,18 +130,21 @@ export class BackupDirectory {
   }
 
   /**
-   * Deletes the backups before the newest `keep` with their revisions, and revisions that continue no backup. It retains more backups if
-   * none of those is intact.
+   * Deletes the backups before the newest `keep` with their revisions. It retains more backups if none of those is intact. Revisions
+   * without a backup stay for as long as that backup would have, because it may only have been moved away.
    * @param verifiedPath of a backup that was read just now
    */
   async prune(keep: number, signal: AbortSignal, verifiedPath?: string): Promise<void> {
-    const { backups, baseless } = await this.list();
+    const { backups, baseless, empty } = await this.list();
     const readable = backups.filter(({ isReadable }) => isReadable);
     const oldestKept = readable.at(-keep);
     const excess = oldestKept ? backups.slice(0, backups.indexOf(oldestKept)) : [];
+    const newestMs = readable.at(-1)?.timeMs ?? 0;
+    const expired = baseless.filter(({ timeMs }) => Math.abs(newestMs - timeMs) >= this.lifetimeMs);
     // A reader would report revisions whose backup went first.
     const unneeded = [
-      ...baseless,
+      ...empty,
+      ...expired,
       ...excess.flatMap((backup) => [...backup.preceding, ...backup.revisions, backup]),
     ];
     for (const retained of readable.toReversed()) {

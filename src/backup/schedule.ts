@@ -59,7 +59,13 @@ export class Backups {
     const { clusterId, replica: id } = replica.identity;
     this.watch = new BackupWatch(host.clock, logger);
     this.#names = new FileNames(options.directory, ownerOf(clusterId, id), host);
-    this.#directory = new BackupDirectory(this.#names, host.files, replica.registry, this.watch);
+    this.#directory = new BackupDirectory(
+      this.#names,
+      host.files,
+      replica.registry,
+      this.watch,
+      options.keep * options.intervalMs,
+    );
     this.#health = new BackupHealth(host.files);
     this.#archiver = options.archive
       ? new Archiver({

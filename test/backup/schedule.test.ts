@@ -183,8 +183,8 @@ describe('the backups of a replica', function () {
     expect(paths('.revisions')).to.have.length(2).and.not.include(first);
   });
 
-  it('delete that file if its backup and the revisions after it are lost', async () => {
-    const { files, paths, archive, pass } = await started();
+  it('delete that file if its backup and the revisions after it are lost, when that backup would have expired', async () => {
+    const { files, paths, archive, pass } = await started({ intervalMs: 5000, keep: 1 });
     for (const path of [paths()[0]!, paths('.revisions')[1]!]) files.lose(path);
     await pass(10_000);
     expect([paths().length, (await archive()).problems]).to.deep.equal([1, []]);
@@ -238,9 +238,21 @@ describe('the backups of a replica', function () {
         /cannot be restored, because the backup for .* is missing/,
       );
     }
-    await pass(5000);
+    await pass(25_000);
     expect((await archive()).problems).to.deep.equal([]);
   });
+
+  for (const keep of [1, 3])
+    it(`keep the revisions of a backup that was moved away until it would have expired, with ${keep} kept`, async () => {
+      const { files, paths, pass, logged } = await started({ intervalMs: 20_000 / keep, keep });
+      const revisions = paths()[0]!.replace('.db', '.revisions');
+      files.lose(paths()[0]!);
+      await pass(8000);
+      expect(logged('backup-saved')).to.have.length.above(1);
+      expect(paths('.revisions')).to.include(revisions);
+      await pass(20_000);
+      expect(paths('.revisions')).not.to.include(revisions);
+    });
 
   it('make room on a full disk, but not at the cost of an earlier history', async () => {
     const { files, paths, cluster, pass, restart, logged } = await started({ intervalMs: 1000, keep: 24 });
