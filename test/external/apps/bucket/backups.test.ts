@@ -1,10 +1,11 @@
 import { expect } from 'chai';
 import { randomBytes } from 'node:crypto';
-import { mkdir, readdir, rm, stat, truncate, utimes, writeFile } from 'node:fs/promises';
+import { appendFile, cp, mkdir, readdir, readFile, rm, truncate, writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { peerAddressOf } from '../../../../src/server/addresses.js';
 import { put, range } from '../../../api/etcd/etcd-client.js';
+import { archivedThrough } from '../../../backup/archive/archived-cluster.js';
 import { linesIn } from '../../../system/linux/docs/pages.js';
 import { commandPath } from '../../../system/processes/command.js';
 import { flaggedCluster, ids, type FlaggedCluster } from '../../../system/processes/flagged-cluster.js';
@@ -16,6 +17,7 @@ import { hangLimitMs } from '../../../support/run-settings.js';
 import { stopProcesses, TestProcess } from '../../../support/process.js';
 
 const page = 'docs/operate/backup-to-s3.md';
+const passphrase = 'the same on all machines, and long enough';
 const credentials = { accessKey: 'synod', secretKey: 'a secret for this test' };
 
 /** Runs in a network namespace of its own, because the S3 server has many fixed ports: `make apps`. */
@@ -26,29 +28,61 @@ for (const version of ['oldest', 'newest'])
     let clusters: FlaggedCluster[] = [];
     const path = (...names: string[]) => join(directory.path, ...names);
 
-    /** Runs a line in the home directory of a machine, and returns its output. */
-    async function shell(machine: string, line: string): Promise<string> {
+    /** Runs a line in the home directory of a machine, which stands for its root too. */
+    function run(machine: string, line: string): TestProcess {
       const environment = {
-        PATH: `${resolve('build/apps/bucket', version, 'bin')}:${process.env['PATH']}`,
+        PATH: `${path(machine, 'bin')}:${resolve('build/apps/bucket', version, 'bin')}:${process.env['PATH']}`,
         HOME: path(machine),
-        AWS_ACCESS_KEY_ID: credentials.accessKey,
-        AWS_SECRET_ACCESS_KEY: credentials.secretKey,
+        SYNOD_S3_CONFIG: path(machine, 'etc/s3.conf'),
       };
       const script = `synod() { '${process.execPath}' '${commandPath}' "$@"; }; ${line}`;
-      const child = new TestProcess(['sh', '-ec', script], environment, { directory: path(machine) });
+      return new TestProcess(['sh', '-ec', script], environment, { directory: path(machine) });
+    }
+
+    async function shell(machine: string, line: string): Promise<string> {
+      const child = run(machine, line);
       const { exit, stdout } = await child.exited;
       expect(exit, `${line}\n${child.output}`).to.equal(0);
       return stdout;
     }
 
     async function setUp(machine: string): Promise<void> {
-      await mkdir(path(machine));
-      await writeFile(path(machine, 'passphrase'), 'the same on all machines, and long enough\n');
+      for (const folder of ['bin', 'etc']) await mkdir(path(machine, folder), { recursive: true });
+      await cp('deploy/s3', path(machine, 'deploy/s3'), { recursive: true });
+      await writeFile(path(machine, 'passphrase'), `${passphrase}\n`);
+      const settings = (await readFile('deploy/s3/s3.conf', 'utf8'))
+        .replace('https://s3.example.com', 'http://127.0.0.1:8333')
+        .replace('/etc/synod', path(machine, 'etc'))
+        .replace("KEY_ID=''", `KEY_ID='${credentials.accessKey}'`)
+        .replace("ACCESS_KEY=''", `ACCESS_KEY='${credentials.secretKey}'`);
+      await writeFile(path(machine, 'deploy/s3/s3.conf'), settings);
       for (const line of linesIn(page, 'Set up'))
-        await shell(machine, line.replace('https://s3.example.com', 'http://127.0.0.1:8333'));
+        await shell(
+          machine,
+          line.replace('--owner synod', '').replace('/usr/local/', '').replace('/etc/synod', 'etc'),
+        );
     }
 
-    const copy = () => shell('old', linesIn(page, 'Copy')[0]!.replace('/var/backups/synod', './backups'));
+    const copyLine = linesIn(page, 'Copy')[0]!.replace('/var/backups/synod', 'backups');
+    const copy = () => shell('old', copyLine);
+    const rclone = (words: string) => shell('old', `set -a; . etc/s3.conf; rclone ${words}`);
+    const listing = () => rclone('lsf --format pst :s3:synod-backups');
+
+    async function expectRefusal(line: string, reason: string): Promise<void> {
+      const before = await listing();
+      const { exit, stderr } = await run('old', line).exited;
+      expect([exit, await listing()], stderr).to.deep.equal([1, before]);
+      expect(stderr).to.include(reason);
+    }
+
+    /** The script does not read the format of the files. */
+    async function save(...names: string[]): Promise<void> {
+      await mkdir(path('old', 'backups'), { recursive: true });
+      for (const name of names) await writeFile(path('old', 'backups', name), randomBytes(10_000));
+    }
+
+    const nameAt = (hour: number, suffix: string, replica = 1) =>
+      `synod-c-${replica}-2027-01-05T0${hour}0000.000Z.${suffix}`;
 
     beforeEach(async () => {
       directory = await temporaryDirectory();
@@ -58,8 +92,8 @@ for (const version of ['oldest', 'newest'])
       const flags = `-ip=127.0.0.1 -dir=${path('s3')} -master.volumeSizeLimitMB=256 -volume.max=20 -s3 -s3.config=${path('s3.json')}`;
       const server = new TestProcess(['build/apps/bucket/newest/bin/weed', 'server', ...flags.split(' ')]);
       await setUp('old');
-      const create = 'rclone mkdir bucket,no_check_bucket=false:synod-backups --low-level-retries 1';
-      await server.until('it has a bucket', () => shell('old', create).then(() => true));
+      const create = 'mkdir :s3:synod-backups --low-level-retries 1';
+      await server.until('it has a bucket', () => rclone(create).then(() => true));
     });
 
     afterEach(async () => {
@@ -69,6 +103,71 @@ for (const version of ['oldest', 'newest'])
       await directory.remove();
     });
 
+    it('refuses a passphrase that is missing, empty, or not that of the bucket', async () => {
+      await save(nameAt(1, 'db'));
+      const file = path('old', 'etc/s3.passphrase');
+      await rm(file);
+      await expectRefusal(copyLine, 'cannot read the passphrase');
+      for (const [text, reason] of [
+        ['\n', 'is empty'],
+        ['two\nlines', 'only one line'],
+      ] as const) {
+        await writeFile(file, text);
+        await expectRefusal(copyLine, reason);
+      }
+      await writeFile(file, passphrase);
+      await expectRefusal('synod-s3 download downloaded', 'has no backup');
+      await copy();
+      await writeFile(file, 'another');
+      await expectRefusal(copyLine, 'decrypts no backup');
+      await expectRefusal('synod-s3 download downloaded', 'decrypts no backup');
+    });
+
+    it('lengthens a file in the bucket, and refuses an older copy of the directory, or an empty one', async () => {
+      const file = path('old', 'backups', nameAt(1, 'revisions'));
+      await save(nameAt(1, 'db'), nameAt(1, 'revisions'));
+      await copy();
+      await appendFile(file, randomBytes(10_000));
+      await copy();
+      const whole = await readFile(file);
+      await truncate(file, 10_000);
+      await expectRefusal(copyLine, 'lacks data that the bucket has');
+      await appendFile(file, randomBytes(20_000));
+      await expectRefusal(copyLine, 'lacks data that the bucket has');
+      await shell('old', 'rm backups/*');
+      await expectRefusal(copyLine, 'has no backup');
+      await shell('old', 'synod-s3 download downloaded');
+      expect(whole.equals(await readFile(path('old', 'downloaded', nameAt(1, 'revisions'))))).to.equal(true);
+      await expectRefusal('synod-s3 download downloaded', 'does not exist yet');
+    });
+
+    it('deletes the oldest backups of its own replica, each together with its revisions', async () => {
+      const oldest = [nameAt(1, 'db'), nameAt(1, 'revisions'), nameAt(2, 'revisions')];
+      const kept = [nameAt(3, 'db'), nameAt(3, 'revisions'), nameAt(4, 'revisions')];
+      const others = [nameAt(1, 'db', 2), nameAt(2, 'db', 2), nameAt(3, 'db', 2), 'restored-1'];
+      // The clock was set back before these.
+      const newest = [nameAt(0, '1.db'), nameAt(0, '1.revisions')];
+      await appendFile(path('old', 'etc/s3.conf'), 'KEEP=2\n');
+      await save(...oldest, ...kept, ...others);
+      await copy();
+      await shell('old', 'rm backups/*');
+      await save(...newest);
+      await copy();
+      await shell('old', 'synod-s3 download downloaded');
+      expect(await readdir(path('old', 'downloaded'))).to.have.members([...kept, ...others, ...newest]);
+    });
+
+    it('writes what a plain crypt remote of rclone reads, and has valid units', async () => {
+      await save(nameAt(1, 'db'));
+      await copy();
+      await rclone(
+        'config create plain crypt remote=:s3:synod-backups password="$(cat passphrase)" --obscure',
+      );
+      expect(await rclone('lsf plain:')).to.equal(`${nameAt(1, 'db')}\n`);
+      await shell('old', 'sed -i "s|^ExecStart=|&$PWD/bin/|" deploy/s3/synod-s3.service');
+      expect(await shell('old', 'systemd-analyze verify deploy/s3/synod-s3.* 2>&1')).to.equal('');
+    });
+
     it('restores a moment after the loss of all machines, from copies that were made under writes', async () => {
       const backups = ['--backup-dir', path('old', 'backups'), '--backup-archive', '--backup-interval', '5s'];
       const old = await flaggedCluster([]);
@@ -76,6 +175,7 @@ for (const version of ['oldest', 'newest'])
       clusters = [old, restored];
       await mkdir(path('old', 'backups'), { mode: 0o700 });
       await Promise.all([old.start([1], backups), old.start([2, 3])]);
+      await archivedThrough(path('old', 'backups'), 1);
       let count = 0;
       const load = { isOn: true };
       const write = async () => {
@@ -104,25 +204,9 @@ for (const version of ['oldest', 'newest'])
       const countBeforeMistake = await keysOf(old, last);
       await old.kill();
 
-      const listing = () => shell('old', 'rclone lsf --format ps bucket:synod-backups');
-      const stored = await listing();
-      expect(stored, 'the names are encrypted')
-        .to.match(/^\w+;\d+$/m)
+      expect(await listing(), 'the names are encrypted')
+        .to.match(/^\w+;\d+;/m)
         .and.not.include('synod');
-      const [archive] = (await readdir(path('old', 'backups')))
-        .filter((name) => name.endsWith('.revisions'))
-        .sort();
-      const file = path('old', 'backups', archive!);
-      const { mtimeMs } = await stat(file);
-      for (const name of await readdir(path('old', 'backups')))
-        if (name !== archive) await rm(path('old', 'backups', name));
-      await truncate(file, 10);
-      await utimes(file, new Date(), new Date(mtimeMs - 60_000));
-      await copy();
-      expect(await listing(), 'an older copy of a file replaces nothing').to.equal(stored);
-      await rm(file);
-      await copy();
-      expect(await listing(), 'an emptied directory deletes nothing').to.equal(stored);
 
       await setUp('new');
       const [download, list, restore, upload] = linesIn(page, 'Restore') as [string, string, string, string];
@@ -139,7 +223,7 @@ for (const version of ['oldest', 'newest'])
             ),
         );
       await shell('new', upload);
-      expect(await shell('old', 'rclone lsf backups:')).to.include('restored-');
+      expect(await shell('old', 'synod-s3 download again; ls again')).to.include('restored-');
       await restored.start();
       expect(String((await restored.client(3).range(range('color'))).kvs[0]!.value)).to.equal('green');
       expect(Number(await keysOf(restored))).to.be.within(100, Number(countBeforeMistake));
