@@ -28,6 +28,7 @@ export const gapReasons = [
 export type GapReason = (typeof gapReasons)[number];
 
 export const timeText = (timeMs: number): string => new Date(timeMs).toISOString();
+export const parseTime = (text: string): number => Date.parse(text);
 
 const json = (value: unknown): string => printable(JSON.stringify(value));
 
@@ -211,13 +212,4 @@ export function changeOf(line: Fields | undefined): Change | undefined {
     keys: Array.isArray(keys) ? keys.filter(isFields).map(keyOf) : [],
     range: isFields(keyRange) ? rangeOf(keyRange) : undefined,
   };
-}
-
-export type Stamp = Pick<Change, 'timeMs' | 'revision'>;
-
-/** The time and the revision of each change, without parsing the rest of its line. */
-export function* stampsIn(content: Buffer): Generator<Stamp> {
-  const pattern = /^\{"time":"([\d:.TZ-]{24})","type":"change","slot":\d{1,16},"revision":(\d{1,16}),/gm;
-  for (const [, time = '', revision] of content.toString('latin1').matchAll(pattern))
-    yield { timeMs: Date.parse(time), revision: Number(revision) };
 }

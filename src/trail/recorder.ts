@@ -15,6 +15,7 @@ import type { Entry } from '../state/writes/entry.js';
 import { ChangedKeys } from './changed-keys.js';
 import { callerFields, fieldsText, timeText, type GapReason } from './lines.js';
 import { alarmText, hasEffect, operationText, settingsOf, type Settings } from './operations.js';
+import { appliedLine } from './stamps.js';
 
 /** The state after a slot. */
 export interface Point {
@@ -29,6 +30,8 @@ export interface Stretch {
   readonly after: Point;
   readonly through: Point;
   readonly lines: readonly string[];
+  /** A line that only this member has, and that precedes the others. It is usually empty. */
+  readonly preface: string;
   /** Why earlier slots are missing, if they are. */
   readonly reason: GapReason;
 }
@@ -68,7 +71,10 @@ export class Recorder implements SlotObserver {
   #hasBegun = false;
 
   /** @param take returns false if it has no room */
-  constructor(private readonly take: (stretch: Stretch) => boolean) {}
+  constructor(
+    private readonly take: (stretch: Stretch) => boolean,
+    private readonly unixTimeMs: () => number,
+  ) {}
 
   /** Must be called when the state is loaded from the disk, before the replay. */
   begin(): void {
@@ -127,11 +133,14 @@ export class Recorder implements SlotObserver {
   }
 
   onSlotEnd(slot: Slot): void {
-    const lines = this.#open?.lines ?? [];
+    const open = this.#open;
     this.#open = undefined;
     this.#applied = { slot, revision: this.#state ? revisionOf(this.#state) : 0 };
     if (this.#obstacle !== undefined) this.#skip(this.#obstacle);
-    else if (lines.length > 0 && !this.#pass(lines)) this.#skip('overflow');
+    else if (open !== undefined && open.lines.length > 0) {
+      const preface = appliedLine(slot, open.authors.timeMs, this.unixTimeMs());
+      if (!this.#pass(open.lines, preface)) this.#skip('overflow');
+    }
   }
 
   onInstall(state: Readonly<State>, through: Slot | undefined): void {
@@ -141,8 +150,14 @@ export class Recorder implements SlotObserver {
     this.#skip(lastingGapOf(state) ?? (this.#hasBegun ? 'snapshot' : 'crash'));
   }
 
-  #pass(lines: readonly string[]): boolean {
-    const isTaken = this.take({ after: this.#after, through: this.#applied, lines, reason: this.#reason });
+  #pass(lines: readonly string[], preface = ''): boolean {
+    const isTaken = this.take({
+      after: this.#after,
+      through: this.#applied,
+      lines,
+      preface,
+      reason: this.#reason,
+    });
     if (isTaken) this.#after = this.#applied;
     if (isTaken && this.#reason === 'migration') this.#reason = 'crash';
     return isTaken;

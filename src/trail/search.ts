@@ -1,13 +1,11 @@
 /** Reads the files of a trail from the newest to the oldest. A missing or damaged part counts as a gap. */
 
 import type { TrailQuery } from '../../gen/synod/group/v1/group.js';
-import {
-  FindRevisionResponse_Problem as Problem,
-  type Change,
-  type FindRevisionResponse,
-  type ListChangesRequest,
-  type ListChangesResponse,
-  type Revisions,
+import type {
+  Change,
+  ListChangesRequest,
+  ListChangesResponse,
+  Revisions,
 } from '../../gen/synod/trail/v1/trail.js';
 import { callerNamed } from '../replicated-log/authors-wire.js';
 import { toBinaryString } from '../runtime/bytes.js';
@@ -17,17 +15,7 @@ import { includes, type Span } from '../state/shards/spans.js';
 import type { Disk } from '../storage/disk.js';
 import { rangeLimitBytes } from './changed-keys.js';
 import { readStart, type TrailFile } from './files.js';
-import {
-  changeOf,
-  escaped,
-  keyNeedle,
-  lineStart,
-  newline,
-  parseLine,
-  rangeNeedle,
-  stampsIn,
-  type Stamp,
-} from './lines.js';
+import { changeOf, escaped, keyNeedle, lineStart, newline, parseLine, rangeNeedle } from './lines.js';
 import { beforeFirstSlot } from './recorder.js';
 
 export interface Source {
@@ -47,12 +35,9 @@ interface Section extends Revisions {
 
 export const firstRevision = beforeFirstSlot.revision + 1;
 const pageLimits = { keys: 1000, keyBytes: 512 * 1024, ms: 2000 } as const;
-/** Batches of different members pass each other on their way into the log. */
-export const clockToleranceMs = 1000;
-const firstStampBytes = 16 * 1024;
 
 /** Divides the revisions through the present one, newest first. */
-function* sectionsOf({ files, revision, presentRevision }: Source): Generator<Section> {
+export function* sectionsOf({ files, revision, presentRevision }: Source): Generator<Section> {
   let toRevision = presentRevision;
   function* from(fromRevision: number, file?: TrailFile): Generator<Section> {
     if (fromRevision <= toRevision) yield { fromRevision, toRevision, file };
@@ -74,7 +59,7 @@ function* sectionsOf({ files, revision, presentRevision }: Source): Generator<Se
 }
 
 /** Returns undefined if the file is missing or has a hole. */
-async function contentOf(
+export async function contentOf(
   disk: Disk,
   { name, bytes }: TrailFile,
   limitBytes = bytes,
@@ -204,65 +189,4 @@ export async function listChanges(
     if (clock.now() >= endMs) return responseFrom(fromRevision);
   }
   return responseFrom(wanted.fromRevision);
-}
-
-/** Returns the time of the first change of a file that has revisions; undefined if the file is damaged. */
-async function firstTimeIn(disk: Disk, file: TrailFile): Promise<number | undefined> {
-  for (const limitBytes of [firstStampBytes, file.bytes]) {
-    const content = await contentOf(disk, file, limitBytes);
-    const [stamp] = content === undefined ? [] : stampsIn(content);
-    if (content === undefined || stamp !== undefined) return stamp?.timeMs;
-  }
-  return undefined;
-}
-
-const refusal = (problem: Problem): FindRevisionResponse => ({ revision: 0, problem });
-
-/**
- * Returns the revision before the first change that is later than a time. It compares the changes of the file with that time and of its
- * two neighbours, so a wrong clock does not spoil the times far from its records.
- */
-export async function findRevision(source: Source, timeMs: number): Promise<FindRevisionResponse> {
-  const { disk, clock } = source;
-  let around: (Section & { readonly file: TrailFile })[] = [];
-  let hasGapAfter = false;
-  let earlierFiles = 0;
-  for (const { file, ...revisions } of sectionsOf(source)) {
-    const firstMs = file && (await firstTimeIn(disk, file));
-    if (file === undefined || firstMs === undefined) {
-      if (earlierFiles > 0) break;
-      around = [];
-      hasGapAfter = true;
-      continue;
-    }
-    around = [{ ...revisions, file }, ...around.slice(0, 2)];
-    earlierFiles = firstMs <= timeMs ? earlierFiles + 1 : 0;
-    if (earlierFiles === 2) break;
-  }
-  const stamps: Stamp[] = [];
-  const slices = new TimeSlices(clock);
-  for (const { file, toRevision } of around) {
-    const content = await contentOf(disk, file);
-    if (content === undefined) return refusal(Problem.GAP);
-    await slices.forEach(stampsIn(content), (stamp) => stamp.revision <= toRevision && stamps.push(stamp));
-  }
-  const lastRevision = around.at(-1)?.toRevision ?? beforeFirstSlot.revision;
-  return revisionAmong(stamps, timeMs, hasGapAfter ? Infinity : lastRevision);
-}
-
-/** @param lastRevision up to which there is no change after the stamps */
-function revisionAmong(stamps: readonly Stamp[], timeMs: number, lastRevision: number): FindRevisionResponse {
-  const next = stamps.find((stamp) => stamp.timeMs > timeMs);
-  const position = next === undefined ? stamps.length : stamps.indexOf(next);
-  const { revision, timeMs: previousMs = Infinity } = stamps[position - 1] ?? {
-    revision: beforeFirstSlot.revision,
-  };
-  // The records of the revisions in between are missing or damaged.
-  if (revision < (next === undefined ? lastRevision : next.revision - 1)) return refusal(Problem.GAP);
-  // A clock that is behind can make a change on either side of the time seem earlier than it was.
-  const leastMs = (next?.timeMs ?? 0) - clockToleranceMs;
-  const isContradicted = stamps.some((stamp, index) =>
-    index < position ? stamp.timeMs > previousMs + clockToleranceMs : stamp.timeMs < leastMs,
-  );
-  return isContradicted ? refusal(Problem.CLOCKS) : { revision, problem: Problem.UNSPECIFIED };
 }

@@ -15,7 +15,9 @@ import { withDeadline } from '../runtime/abort.js';
 import type { Timer } from '../runtime/clock.js';
 import { callerFields, lineOf, type Fields } from './lines.js';
 import { Recorder } from './recorder.js';
-import { clockToleranceMs, findRevision, listChanges, type Source } from './search.js';
+import { findRevision } from './revision-at.js';
+import { listChanges, type Source } from './search.js';
+import { clockToleranceMs } from './stamps.js';
 import { TrailWriter, type WriterOptions } from './writer.js';
 
 export type { TrailSettings } from './writer.js';
@@ -41,7 +43,7 @@ export class Trail {
   constructor(options: WriterOptions) {
     this.#options = options;
     this.writer = new TrailWriter(options);
-    this.recorder = new Recorder((stretch) => this.writer.add(stretch));
+    this.recorder = new Recorder((stretch) => this.writer.add(stretch), options.unixTimeMs);
   }
 
   /** Must be called between the loading of the state and the replay. */
@@ -78,10 +80,11 @@ export class Trail {
   }
 
   /** @throws as `listChanges` */
-  findRevision(timeMs: number, presentRevision: number): Promise<FindRevisionResponse> {
-    if (timeMs > this.#options.unixTimeMs() + clockToleranceMs)
-      return Promise.resolve({ revision: 0, problem: Problem.FUTURE });
-    return this.#search(presentRevision, (source) => findRevision(source, timeMs));
+  async findRevision(timeMs: number, presentRevision: number): Promise<FindRevisionResponse> {
+    const { unixTimeMs } = this.#options;
+    if (timeMs > unixTimeMs() + clockToleranceMs) return { revision: 0, problem: Problem.FUTURE };
+    const found = await this.#search(presentRevision, (source) => findRevision(source, timeMs, unixTimeMs()));
+    return { ...found, nowMs: Math.floor(unixTimeMs()) };
   }
 
   async #search<Response>(

@@ -12,6 +12,7 @@ import type { Disk, DiskFile } from '../storage/disk.js';
 import { nameOf, recoverFiles, type Position, type TrailFile } from './files.js';
 import { gapReasons, headOf, lineOf, parseLine, type GapReason } from './lines.js';
 import { beforeFirstSlot, type Point, type Stretch } from './recorder.js';
+import { SettledTime } from './settled-time.js';
 
 export interface TrailSettings {
   readonly disk: Disk;
@@ -53,6 +54,8 @@ const writeLimitCharacters = 256 * 1024;
 const retryMs = 1000;
 const patienceMs = 1000;
 const hangMs = 5000;
+/** A clock that is ahead for a shorter time deletes nothing. */
+const clockHoldLimitMs = 3_600_000;
 /** The status reports a deletion for lack of space for this long, and the log has one line for those that follow within it. */
 const displacementNoticeMs = 30 * 60_000;
 
@@ -68,6 +71,13 @@ const positionAfter = ({ slot, revision }: Point): Position => ({
   revision,
 });
 
+/** Returns when the oldest file had ended, by the next one whose date is neither in the future nor before its own; else Infinity. */
+function endOfOldest(files: readonly TrailFile[], nowMs: number): number {
+  const [beginMs = Infinity, ...later] = files.map(({ head }) => head?.timeMs ?? Infinity);
+  const leastMs = beginMs <= nowMs ? beginMs : -Infinity;
+  return later.find((timeMs) => timeMs >= leastMs && timeMs <= nowMs) ?? Infinity;
+}
+
 export class TrailWriter {
   /** The gaps that this process has declared. */
   readonly gaps = new Map<GapReason, number>(gapReasons.map((reason) => [reason, 0]));
@@ -76,6 +86,7 @@ export class TrailWriter {
   /** The files that this process has deleted to leave space for the data. */
   displacedFiles = 0;
   readonly #options: WriterOptions;
+  readonly #settledTime: SettledTime;
   #queue: Item[] = [];
   #queuedBytes = 0;
   /** A full queue takes no line until it is empty, so that an overload leaves few gaps. */
@@ -102,6 +113,9 @@ export class TrailWriter {
 
   constructor(options: WriterOptions) {
     this.#options = options;
+    const { clock, unixTimeMs, ageLimitMs = Infinity } = options;
+    const holdMs = Math.min(clockHoldLimitMs, ageLimitMs / filesPerLimit);
+    this.#settledTime = new SettledTime(clock, unixTimeMs, holdMs);
     this.#enqueue(() => this.#recover());
   }
 
@@ -155,7 +169,8 @@ export class TrailWriter {
     return this.#await(async () => {
       const { ageLimitMs = Infinity, unixTimeMs } = this.#options;
       const ageMs = unixTimeMs() - (this.#files.at(-1)?.head?.timeMs ?? Infinity);
-      const isOld = ageMs > ageLimitMs / filesPerLimit && this.#hasRecords;
+      // A file that is dated in the future cannot show the age of those before it, so it needs a successor too.
+      const isOld = (this.#hasRecords ? Math.abs(ageMs) : -ageMs) > ageLimitMs / filesPerLimit;
       await this.#detectAlteration();
       if ((isOld || this.#isAltered) && this.#position.lineCount === 0) await this.#beginFile();
       await this.#write();
@@ -244,7 +259,7 @@ export class TrailWriter {
     this.#isAltered = end.hasHole;
   }
 
-  async #addStretch({ after, through, lines, reason }: Stretch): Promise<void> {
+  async #addStretch({ after, through, lines, preface, reason }: Stretch): Promise<void> {
     const { nextSlot, lineCount } = this.#position;
     // Files that cannot be continued have lost their beginning.
     const firstReason = this.#files.length > 0 ? 'altered' : 'start';
@@ -255,6 +270,7 @@ export class TrailWriter {
     if (through.slot < this.#position.nextSlot) return;
     const writtenLines = through.slot === nextSlot && after.slot < nextSlot ? lineCount : 0;
     if (writtenLines === 0 && lines.length > 0 && this.#needsNewFile) await this.#beginFile();
+    if (writtenLines === 0) this.#text += preface;
     for (const line of lines.slice(writtenLines)) this.#text += line;
     this.#hasRecords ||= lines.length > 0;
     this.#position = positionAfter(through);
@@ -370,11 +386,13 @@ export class TrailWriter {
 
   async #prune(): Promise<void> {
     const { disk, limitBytes, ageLimitMs = Infinity, unixTimeMs } = this.#options;
+    const nowMs = unixTimeMs();
+    const expiredBeforeMs = this.#settledTime.now() - ageLimitMs;
     await this.#yieldSpace();
     for (;;) {
       const [oldest, next] = this.#files;
       if (oldest === undefined || next === undefined) return;
-      const isTooOld = unixTimeMs() - (next.head?.timeMs ?? Infinity) > ageLimitMs;
+      const isTooOld = endOfOldest(this.#files, nowMs) < expiredBeforeMs;
       if (!isTooOld && this.bytes + fileOverheadBytes * this.#files.length <= limitBytes) return;
       this.#files = this.#files.slice(1);
       // An operator may have moved the file away.

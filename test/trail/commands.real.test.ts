@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { mock } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { AuthService, KVService, MaintenanceService } from '../../gen/etcdserverpb/rpc.js';
 import { TrailServiceService } from '../../gen/synod/trail/v1/trail.js';
@@ -63,6 +64,15 @@ describe('a cluster in which only replica 1 has a trail', () => {
     );
     await compact();
     expect((await runClient(['undo', 'undo/', '--to', time, ...at])).stderr).to.include('is compacted');
+  });
+
+  it('refuses a time if the clock of the trail is behind that of the command', async () => {
+    const now = Date.now;
+    const clock = mock.method(Date, 'now', () => now() + 60_000);
+    const { exitCode, stderr } = await runClient(['undo', 'undo/', '--to', '2m ago', ...at]).finally(() =>
+      clock.mock.restore(),
+    );
+    expect([exitCode, stderr.includes('differs from that of this machine')], stderr).to.deep.equal([3, true]);
   });
 
   it('names the revision before a change if the time of an undo is exactly that of the change', async () => {

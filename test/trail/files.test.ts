@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { FindRevisionResponse_Problem as Problem } from '../../gen/synod/trail/v1/trail.js';
 import { CallError } from '../../src/rpc/call-error.js';
+import { agreedRevision } from '../../src/trail/revision-at.js';
 import { chunksOf } from '../support/key-value-states.js';
 import { rejection } from '../support/rejection.js';
 import { deploy, Member, put, putOf, startMs, transaction } from './member.js';
@@ -26,6 +27,21 @@ function hang({ disk }: Member): () => void {
   const ended = new Promise<void>((resolve) => (end = resolve));
   disk.beforeOperation = () => ended;
   return end;
+}
+
+const yearMs = 365 * 24 * 3_600_000;
+
+/** Returns a function that sets the error of the member's clock. It takes effect after a restart. */
+function ownClock(member: Member): (offsetMs: number) => void {
+  let errorMs = 0;
+  member.options = { ...member.options, unixTimeMs: () => startMs + member.clock.now() + errorMs };
+  return (offsetMs) => (errorMs = offsetMs);
+}
+
+/** Puts a key that a member has proposed whose clock is wrong by some time. */
+function putWithOffset(member: Member, count: number, offsetMs: number): void {
+  for (let index = 0; index < count; index += 1)
+    member.apply([put('mistake')], deploy, startMs + member.clock.now() + offsetMs);
 }
 
 describe('the files of a trail', () => {
@@ -174,6 +190,24 @@ describe('the files of a trail', () => {
     expect(await member.lines('change')).to.deep.equal([]);
   });
 
+  for (const error of ['ahead', 'ahead at the start', 'behind']) {
+    it(`outlast a clock that is a year ${error} for 12 s, and still expire`, async () => {
+      const member = await Member.start({ fileBytes: 1000, ageLimitMs: 3_600_000 });
+      const setOffset = ownClock(member);
+      await member.restart();
+      await member.pass(500_000);
+      await putEach(member, 2);
+      setOffset(error === 'behind' ? -yearMs : yearMs);
+      if (error === 'ahead at the start') await member.restart();
+      await putEach(member, 12);
+      setOffset(0);
+      await member.pass(20_000);
+      expect(await member.keysWith('')).to.deep.equal(numbered(2, 14));
+      await member.pass(4_200_000);
+      expect(await member.lines('change')).to.deep.equal([]);
+    });
+  }
+
   it('are searched for an author by its whole name, although a record has only its beginning', async () => {
     const member = await Member.start();
     const user = `${'u'.repeat(200)}@example.com`;
@@ -239,9 +273,65 @@ describe('the revision at a time', () => {
     await putEach(member, 5);
     await member.pass(10_000);
     member.apply([put('mistake')], deploy, startMs - 3_600_000);
-    expect(await find(member, 10)).to.equal('CLOCKS');
+    expect(await find(member, 10)).to.equal('DELAY');
     await putEach(member, 5);
-    expect([await find(member, 10), await find(member, 17.5)]).to.deep.equal(['CLOCKS', 9]);
+    expect([await find(member, 10), await find(member, 17.5)]).to.deep.equal(['DELAY', 9]);
+  });
+
+  for (const owner of ['another member', 'this member']) {
+    it(`is refused before a mistake that fills many files, if the clock of ${owner} was behind`, async () => {
+      const member = await Member.start({ fileBytes: 1000 });
+      const setOffset = ownClock(member);
+      await member.restart();
+      await putEach(member, 22);
+      await member.pass(10_000);
+      if (owner === 'this member') setOffset(-60_000);
+      putWithOffset(member, 60, -60_000);
+      setOffset(0);
+      expect(await find(member, 25)).to.be.oneOf(['CLOCKS', 'DELAY']);
+    });
+
+    it(`is known after the clock of ${owner} was a year ahead`, async () => {
+      const member = await Member.start({ fileBytes: 1000 });
+      const setOffset = ownClock(member);
+      await member.restart();
+      await putEach(member, 20);
+      if (owner === 'this member') setOffset(yearMs);
+      putWithOffset(member, 30, yearMs);
+      setOffset(0);
+      await putEach(member, 20);
+      for (let second = 1; second <= 20; second += 1)
+        expect(await find(member, 20.5 + second)).to.equal(51 + second);
+      expect(await find(member, 10.5)).to.equal(11);
+    });
+  }
+
+  it('is refused between the proposal of a change and its application, also after a restart', async () => {
+    const member = await Member.start();
+    await putEach(member, 5);
+    await member.pass(60_000);
+    putWithOffset(member, 1, -59_000);
+    await member.pass(10_000);
+    for (let round = 0; round < 2; round += 1) {
+      const found = [await find(member, 5.5), await find(member, 30), await find(member, 66)];
+      expect(found).to.deep.equal([6, 'DELAY', 7]);
+      await member.restart();
+    }
+  });
+
+  it('needs most of the trails that have the time, and none that has seen a wrong clock', () => {
+    const { UNSPECIFIED: found, GAP, DELAY, CLOCKS, NO_TRAIL } = Problem;
+    const cases: [Problem[], Problem][] = [
+      [[], NO_TRAIL],
+      [[GAP, GAP, found], found],
+      [[DELAY, found, found], found],
+      [[found, DELAY, GAP], DELAY],
+      [[found, found, CLOCKS], CLOCKS],
+    ];
+    for (const [problems, expected] of cases)
+      expect(agreedRevision(problems.map((problem) => ({ problem, revision: 5 }))).problem).to.equal(
+        expected,
+      );
   });
 
   it('is unknown next to a record that an edit has made unreadable', async () => {
@@ -265,10 +355,10 @@ describe('the revision at a time', () => {
     expect(await find(member, 3.5)).to.equal('GAP');
   });
 
-  it('follows the log if batches pass each other, and is refused near a wrong clock', async () => {
+  it('follows the log if batches pass each other, and is refused just before a change whose clock is ahead', async () => {
     for (const [offsetMs, expected] of [
       [-500, 20],
-      [-5000, 'CLOCKS'],
+      [-5000, 20],
     ] as const) {
       const member = await Member.start({ fileBytes: 1000 });
       await putEach(member, 20);
@@ -281,6 +371,7 @@ describe('the revision at a time', () => {
     await putEach(member, 20);
     member.apply([put('early')], deploy, startMs + 3_600_000);
     await putEach(member, 40);
-    expect([await find(member, 22), await find(member, 50.5)]).to.deep.equal(['CLOCKS', 52]);
+    const found = [await find(member, 20.05), await find(member, 22), await find(member, 50.5)];
+    expect(found).to.deep.equal(['CLOCKS', 23, 52]);
   });
 });

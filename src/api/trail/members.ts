@@ -1,4 +1,4 @@
-/** Asks the members of each group in turn, this one first, until no gap is left. */
+/** Asks the members of each group in turn, this one first, until no gap is left. The revision at a time is asked of all. */
 
 import type { TrailQuery } from '../../../gen/synod/group/v1/group.js';
 import {
@@ -13,6 +13,7 @@ import type { ServiceBackend } from '../../replica/requests/service-backend.js';
 import { CallError } from '../../rpc/call-error.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import { mapOf } from '../../state/shards/map-versions.js';
+import { agreedRevision } from '../../trail/revision-at.js';
 import { Page } from '../../trail/search.js';
 import type { GroupQueries, Query } from '../shards/queries.js';
 
@@ -147,13 +148,7 @@ export async function revisionOfCluster(
   signal: CancelSignal,
 ): Promise<FindRevisionResponse> {
   if (queries.local.hasLanes) return { revision: 0, problem: Problem.SHARDS };
-  let best: FindRevisionResponse = { revision: 0, problem: Problem.NO_TRAIL };
   const [members] = groupsOf(queries, signal);
-  for (const ask of members) {
-    const bytes = await ask({ $case: 'trailTime', value: { timeMs } });
-    if (bytes === undefined) continue;
-    best = FindRevisionResponse.decode(bytes);
-    if (best.problem !== Problem.GAP) break;
-  }
-  return best;
+  const answers = await Promise.all(members.map((ask) => ask({ $case: 'trailTime', value: { timeMs } })));
+  return agreedRevision(answers.flatMap((bytes) => (bytes ? FindRevisionResponse.decode(bytes) : [])));
 }

@@ -8,6 +8,7 @@ import {
 } from '../../../gen/synod/trail/v1/trail.js';
 import type { Revisions } from '../../backup/archive/changes.js';
 import { CallError } from '../../rpc/call-error.js';
+import { clockToleranceMs } from '../../trail/stamps.js';
 import type { ClientFlags } from '../client.js';
 import { wrongUsage } from '../errors.js';
 import { callAnyReplica, refusedByCluster } from '../member/calls.js';
@@ -79,18 +80,25 @@ export async function readTrail(
 /** @throws CommandFailure unless a trail knows the revision at that time */
 export async function revisionAt(timeMs: number, flags: ClientFlags, terminal: Terminal): Promise<number> {
   const request = { timeMs: Math.max(0, timeMs) };
+  const sentMs = Date.now();
   const response = responseOf(await callAnyReplica(service.findRevision, request, flags, terminal), flags);
   const time = `${formatTime(timeMs)} (${localZone()})`;
   const advice = 'add --archive with the backup directory, or name a revision';
+  const byRevision = 'name a revision that `synod history` shows';
+  const { nowMs = sentMs } = response ?? {};
+  if (nowMs < sentMs - clockToleranceMs || nowMs > Date.now() + clockToleranceMs)
+    throw refused(`the clock of a member differs from that of this machine; set it right, or ${byRevision}`);
   switch (response?.problem) {
     case Problem.UNSPECIFIED:
       return response.revision;
+    case Problem.DELAY:
+      throw refused(
+        `a change can have been applied before or after ${time}, because of an outage or a wrong clock; ${byRevision}`,
+      );
     case Problem.GAP:
       throw refused(`the trail has a gap at ${time}, or begins later; ${advice}`);
     case Problem.CLOCKS:
-      throw refused(
-        `the clocks of the members disagree around ${time}; name a revision that \`synod history\` shows`,
-      );
+      throw refused(`the clocks of the members disagree around ${time}; ${byRevision}`);
     case Problem.FUTURE:
       throw refused(`${time} is in the future of the cluster`);
     case Problem.SHARDS:

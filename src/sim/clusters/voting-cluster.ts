@@ -307,7 +307,9 @@ export class VotingCluster implements SimulatedCluster, Operator {
       const replica = this.replicaOn(machine);
       return replica === undefined || this.#period.trails?.isChecked(machine, replica) !== false;
     };
-    return machines.map(isChecked).every(Boolean);
+    const areChecked = machines.map(isChecked).every(Boolean);
+    if (areChecked) this.#period.trails?.times.check();
+    return areChecked;
   }
 
   recordFinalCounters(): void {
@@ -384,7 +386,7 @@ export class VotingCluster implements SimulatedCluster, Operator {
       roundTimeoutMs,
       electionTimeoutMs: this.#options.electionTimeoutMs ?? electionTimeoutMs,
       clock: process.clock,
-      unixTimeMs: () => process.clock.now(),
+      unixTimeMs: () => trails?.times.unixTimeMsOn(host.machine) ?? process.clock.now(),
       random,
       logger: recordingLogger(recording, host.machine.host, logger),
       onFailure: (error) => this.#onServerStopped(host, process, error),

@@ -9,6 +9,7 @@ import type { Trail } from '../../trail/trail.js';
 import type { Machine } from '../core/machine.js';
 import type { Simulation } from '../core/simulation.js';
 import type { SentWrites } from './sent-writes.js';
+import { TrailTimes } from './trail-times.js';
 
 /** After these events, a snapshot can cover slots that the trail lacks. */
 const excuses: ReadonlySet<string> = new Set(['trail-late', 'trail-failed', 'snapshot-fetched']);
@@ -29,6 +30,7 @@ function linesOn({ disk }: Machine): string[] {
 
 /** Compares the trails of one group with the history of its store, and with what its clients have sent (R31). */
 export class TrailMonitor {
+  readonly times: TrailTimes;
   readonly #changes = new Map<string, Version>();
   readonly #excused = new Set<Machine>();
   /** The lines of each slot, at the first member that has them. */
@@ -38,9 +40,12 @@ export class TrailMonitor {
   constructor(
     private readonly simulation: Simulation,
     private readonly sent: SentWrites,
-  ) {}
+  ) {
+    this.times = new TrailTimes(simulation);
+  }
 
   readonly onChange = ({ change }: StoreEvent): void => {
+    this.times.onApplied(change.modRevision);
     if (change.origin === undefined) this.#changes.set(nameOf(change.modRevision, change.key), change);
   };
 
@@ -88,6 +93,8 @@ export class TrailMonitor {
     }
     this.#compare(machine, changes, gaps, toRevision);
     this.simulation.counters.add('changes in trails', changes.length);
+    // With shards, an undo takes no time from the trail.
+    if (!replica.group.hasLanes) await this.times.ask(machine, trail, toRevision);
   }
 
   #checkFiles(machine: Machine, toRevision: number): void {

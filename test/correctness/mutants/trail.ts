@@ -41,6 +41,10 @@ export const trailMutants: readonly Mutant[] = [
     'lines.slice(writtenLines)',
     'lines',
   ),
+  {
+    ...simulated('delay-not-recorded', '', 'trail/writer', 'this.#text += preface', "this.#text += ''"),
+    rule: 'R32: a member records when it has applied a change, if that differs from its proposal',
+  },
   simulated(
     'batch-has-one-author',
     'each command of a batch has its own caller',

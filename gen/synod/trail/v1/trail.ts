@@ -111,6 +111,8 @@ export interface FindRevisionResponse {
   /** Valid without a problem. */
   revision: number;
   problem: FindRevisionResponse_Problem;
+  /** Unix time, by the clock of the member that has found the revision. The caller should compare it with its own. */
+  nowMs?: number | undefined;
 }
 
 export enum FindRevisionResponse_Problem {
@@ -124,6 +126,8 @@ export enum FindRevisionResponse_Problem {
   FUTURE = 4,
   /** SHARDS - The groups have no common order of times. */
   SHARDS = 5,
+  /** DELAY - A change can have been applied before or after the time. */
+  DELAY = 6,
   UNRECOGNIZED = -1,
 }
 
@@ -727,7 +731,7 @@ export const FindRevisionRequest: MessageFns<FindRevisionRequest> = {
 };
 
 function createBaseFindRevisionResponse(): FindRevisionResponse {
-  return { revision: 0, problem: 0 };
+  return { revision: 0, problem: 0, nowMs: undefined };
 }
 
 export const FindRevisionResponse: MessageFns<FindRevisionResponse> = {
@@ -737,6 +741,9 @@ export const FindRevisionResponse: MessageFns<FindRevisionResponse> = {
     }
     if (message.problem !== 0) {
       writer.uint32(16).int32(message.problem);
+    }
+    if (message.nowMs !== undefined) {
+      writer.uint32(24).uint64(message.nowMs);
     }
     return writer;
   },
@@ -768,6 +775,14 @@ export const FindRevisionResponse: MessageFns<FindRevisionResponse> = {
             }
 
             message.problem = reader.int32() as any;
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.nowMs = longToNumber(reader.uint64());
             continue;
           }
         }

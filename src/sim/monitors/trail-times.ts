@@ -1,0 +1,100 @@
+import {
+  FindRevisionResponse_Problem as Problem,
+  type FindRevisionResponse,
+} from '../../../gen/synod/trail/v1/trail.js';
+import type { Random } from '../../runtime/random.js';
+import { agreedRevision } from '../../trail/revision-at.js';
+import { clockToleranceMs } from '../../trail/stamps.js';
+import type { Trail } from '../../trail/trail.js';
+import type { Machine } from '../core/machine.js';
+import type { Simulation } from '../core/simulation.js';
+
+/** The Unix time at which a run begins. A clock that is behind must stay positive. */
+const epochMs = 100_000;
+const errorsMs = [0, 0, -60_000, -5000, 60_000, 365 * 24 * 3_600_000] as const;
+const timeCount = 12;
+
+/** Gives one machine of a group a wrong clock for a while, and checks the revisions that the trails find for times (R32). */
+export class TrailTimes {
+  readonly #random: Random;
+  readonly #error: { readonly ms: number; readonly fromMs: number; readonly toMs: number };
+  readonly #beginMs: number;
+  #wrongMachine: Machine | undefined;
+  /** When each revision was first applied, in the order of the revisions. */
+  readonly #visibleMs = new Map<number, number>();
+  /** The answers of the members for each time that is checked. */
+  readonly #answers = new Map<number, Map<Machine, FindRevisionResponse>>();
+
+  constructor(private readonly simulation: Simulation) {
+    const random = simulation.randomFor('wall clocks');
+    this.#random = random;
+    this.#beginMs = this.#nowMs;
+    const fromMs = this.#beginMs + random.between(-5000, 15_000);
+    const toMs = fromMs + random.between(1000, 30_000);
+    this.#error = { ms: errorsMs[random.below(errorsMs.length)] ?? 0, fromMs, toMs };
+  }
+
+  get #nowMs(): number {
+    return epochMs + this.simulation.time.nowMs;
+  }
+
+  unixTimeMsOn(machine: Machine): number {
+    const { ms, fromMs, toMs } = this.#error;
+    const nowMs = this.#nowMs;
+    if (ms === 0 || nowMs < fromMs || nowMs >= toMs) return nowMs;
+    this.#wrongMachine ??= machine;
+    return machine === this.#wrongMachine ? nowMs + ms : nowMs;
+  }
+
+  onApplied(revision: number): void {
+    if (!this.#visibleMs.has(revision)) this.#visibleMs.set(revision, this.#nowMs);
+  }
+
+  /** Must be called after the last change. */
+  async ask(machine: Machine, trail: Trail, presentRevision: number): Promise<void> {
+    if (this.#answers.size === 0)
+      for (const timeMs of this.#drawTimes()) this.#answers.set(timeMs, new Map());
+    for (const [timeMs, answers] of this.#answers)
+      answers.set(machine, await trail.findRevision(timeMs, presentRevision));
+  }
+
+  /** Must be called once all members have answered. */
+  check(): void {
+    for (const [timeMs, answers] of this.#answers) {
+      const voters = [...answers].filter(([, { problem }]) => problem !== Problem.GAP);
+      // No other clock can correct the only trail that has a time.
+      if (voters.every(([machine]) => machine === this.#wrongMachine)) continue;
+      const { problem, revision } = agreedRevision([...answers.values()]);
+      const isFound = problem === Problem.UNSPECIFIED;
+      this.simulation.counters.add(isFound ? 'times found in trails' : 'times refused by trails');
+      if (isFound) this.#compare(timeMs, revision);
+    }
+    this.#answers.clear();
+  }
+
+  /** Two thirds of the times are just beyond the tolerance from the ends of a pause, where an error shows first. */
+  #drawTimes(): number[] {
+    const changes = [...this.#visibleMs.values()];
+    const distanceMs = 1.1 * clockToleranceMs;
+    const edges = changes.flatMap((endMs, index) => {
+      const startMs = changes[index - 1] ?? endMs;
+      return endMs - startMs > distanceMs ? [startMs + distanceMs, endMs - distanceMs] : [];
+    });
+    return Array.from({ length: timeCount }, (_, index) => {
+      const [edgeMs] = index % 3 === 0 ? [] : edges.splice(this.#random.below(Math.max(1, edges.length)), 1);
+      return edgeMs ?? this.#random.between(this.#beginMs, changes.at(-1) ?? this.#beginMs);
+    });
+  }
+
+  #compare(timeMs: number, found: number): void {
+    for (const [revision, visibleMs] of this.#visibleMs) {
+      const errorMs = revision <= found ? visibleMs - timeMs : timeMs - visibleMs;
+      // The records have whole milliseconds.
+      if (errorMs > clockToleranceMs + 1)
+        this.simulation.reportViolation(
+          'a time leads to the revision that clients saw',
+          `the trails find revision ${found} for ${timeMs - epochMs} ms, but revision ${revision} was applied at ${visibleMs - epochMs} ms`,
+        );
+    }
+  }
+}
