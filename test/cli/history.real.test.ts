@@ -81,9 +81,41 @@ describe('synod history', () => {
       expect(all.changes[3]!.time).to.be.a('string');
       expectDocumented(all, '`history`');
       await groups.stop(1);
-      const { stdout, stderr } = await history(groups, 'key', '--archive', archive);
+      const { stdout, stderr, exitCode } = await history(groups, 'key', '--archive', archive);
       expect(stdout).to.match(/^2 +\d{4}-.* create +1B +"key"$/m);
       expect(stderr).to.include('only the archived changes');
+      expect(exitCode).to.equal(exitCodes.noVerdict);
+      const named = ['key', '--archive', archive, '--history', /--history (\w+)/.exec(stderr)![1]!];
+      expect((await history(groups, ...named)).exitCode).to.equal(exitCodes.done);
+    }).finally(() => directory.remove());
+  });
+
+  it('fails for a gap among the changes that it lists, and for the archive of another cluster', async () => {
+    const directory = await temporaryDirectory();
+    const archive = join(directory.path, 'backups');
+    let isArchiving = true;
+    const optionsOf = (group: number) =>
+      isArchiving && group === 1 ? { backups: { directory: archive, archive: true } } : {};
+    await Groups.with({ groups: 2, optionsOf }, async (groups) => {
+      await archivedThrough(archive, 1);
+      await groups.clerk().put('key', 'archived');
+      await archivedThrough(archive, 2);
+      isArchiving = false;
+      await groups.stop(1);
+      await groups.start(1);
+      const client = etcdAt(groups)(1);
+      for (const value of ['lost', 'kept', 'kept', 'kept']) await client.put(put('key', value));
+      await client.compact({ revision: 4n, physical: true });
+      const exitOf = async (...words: string[]) => (await history(groups, 'key', ...words)).exitCode;
+      expect(await exitOf('--archive', archive)).to.equal(exitCodes.noVerdict);
+      expect(await exitOf('--archive', archive, '--json')).to.equal(exitCodes.noVerdict);
+      expect(await exitOf('--archive', archive, '--limit', '2'), 'after the gap').to.equal(0);
+      expect(await exitOf('--archive', archive, '--before', '3'), 'before the gap').to.equal(0);
+      expect(await exitOf(), 'the history begins with the compaction').to.equal(0);
+      const at = ['--endpoints', groups.endpoints(2).join()];
+      expect((await runClient(['history', 'key', '--archive', archive, ...at])).exitCode).to.equal(
+        exitCodes.noVerdict,
+      );
     }).finally(() => directory.remove());
   });
 

@@ -82,7 +82,10 @@ describe('synod du and synod top', () => {
       );
       expect(await synod(groups, 'du', '--limit', '1')).to.include('total, with smaller prefixes');
       await groups.stop(3);
-      expect(await synod(groups, 'du')).to.match(/3 +122B +1005B +total\n.*group 3 does not respond/);
+      const first = ['--endpoints', groups.endpoints(1)[0]!];
+      const { stdout, stderr, exitCode } = await runClient(['du', ...first]);
+      expect(stdout + stderr).to.match(/3 +122B +1005B +total\n.*group 3 does not respond/);
+      expect([exitCode, (await runClient(['du', '--json', ...first])).exitCode]).to.deep.equal([2, 2]);
     }));
 
   it('name a key that dominates its folder', () =>

@@ -7,7 +7,7 @@ import { printable } from '../../runtime/printable.js';
 import { ArchivedChanges, type Revisions } from '../../backup/archive/changes.js';
 import { authorText } from '../../status/author.js';
 import type { ClientFlags } from '../client.js';
-import { wrongUsage, type ExitCode } from '../errors.js';
+import { exitCodes, wrongUsage, type ExitCode } from '../errors.js';
 import { formatSize } from '../format.js';
 import { alignColumns, joinLines } from '../layout.js';
 import { keyFields, keyText, refused } from '../shards/calls.js';
@@ -36,6 +36,9 @@ interface HistoryFlags extends ClientFlags {
 interface Sources {
   readonly archived: ArchivedChanges;
   readonly readsLive: boolean;
+  /** The changes of the cluster were asked for, and only those of an archive that may not be its own can be listed. */
+  readonly lacksCluster: boolean;
+  readonly isDamaged: boolean;
 }
 
 /** A new store has revision 1. */
@@ -46,23 +49,26 @@ async function sourcesOf(flags: HistoryFlags, terminal: Terminal): Promise<Sourc
   if (flags.archive === undefined) {
     if (flags.history !== undefined)
       throw wrongUsage('--history needs the archive; add --archive with the backup directory');
-    return { archived: new ArchivedChanges([]), readsLive: true };
+    return { archived: new ArchivedChanges([]), readsLive: true, lacksCluster: false, isDamaged: false };
   }
   const archive = await openArchive(flags.archive);
   const live = await liveHistory(flags, terminal);
   const history = chooseHistory(archive, flags.history, live);
   const readsLive = isLive(history, live);
   for (const problem of archive.problems) terminal.note(`warning: ${problem}`);
-  if (!readsLive) {
+  const lacksCluster = !readsLive && flags.history === undefined;
+  if (lacksCluster) {
+    const id = printable(history.id);
     const cause = live.clusterId === '' ? 'has not reported its history' : 'has another history';
     terminal.note(
-      `warning: the cluster ${cause}; these are only the archived changes of history ${printable(history.id)}`,
+      `warning: the cluster ${cause}; these are only the archived changes of history ${id}, which --history ${id} asks for`,
     );
   } else if (flags.history === undefined && archive.histories.length > 1)
     terminal.note(
       'the archive also has other histories; `synod backup list` shows them, and --history chooses one',
     );
-  return { archived: new ArchivedChanges(history.stretches), readsLive };
+  const archived = new ArchivedChanges(history.stretches);
+  return { archived, readsLive, lacksCluster, isDamaged: archive.problems.length > 0 };
 }
 
 /** What is known of a revision beside its changes. */
@@ -143,6 +149,14 @@ function causeOfGaps(hasArchive: boolean, recorded: RecordedChanges | undefined)
     : `are compacted${lacking}; add --archive with the backup directory`;
 }
 
+/** Whether each revision of a gap is a large change, of which the trail lists the range of keys. */
+function isSummarized({ fromRevision, toRevision }: Revisions, changes: readonly Change[]): boolean {
+  const summaries = changes.filter(
+    ({ revision, range }) => range !== undefined && revision >= fromRevision && revision <= toRevision,
+  );
+  return summaries.length > toRevision - fromRevision;
+}
+
 /** @throws CommandFailure */
 export async function historyCommand(
   key: string,
@@ -152,7 +166,7 @@ export async function historyCommand(
   if (flags.viewService !== undefined) throw refused('primary-backup keeps no history');
   if (key === '' && !flags.prefix) throw wrongUsage('the key is empty; add --prefix for all keys');
   const keys = flags.prefix ? { prefix: key } : key;
-  const { archived, readsLive } = await sourcesOf(flags, terminal);
+  const { archived, readsLive, lacksCluster, isDamaged } = await sourcesOf(flags, terminal);
   const present = readsLive ? await presentRevision([keys], flags, terminal) : archived.lastRevision;
   const toRevision = Math.min(present, (flags.before ?? Infinity) - 1);
   const revisions = { fromRevision: firstRevision, toRevision };
@@ -202,21 +216,22 @@ export async function historyCommand(
   const changes = lines.map((line) => jsonOf(line, origins));
   const json = { changes, hasMore, gaps, ...(recorded && { trailGaps: recorded.gaps }) };
   const columns = columnsOf(flags, recorded !== undefined, terminal);
-  const exitCode = printResult(
-    terminal,
-    flags,
-    json,
-    lines.length === 0 ? 'no changes\n' : tableOf(lines, columns, origins),
-  );
+  printResult(terminal, flags, json, lines.length === 0 ? 'no changes\n' : tableOf(lines, columns, origins));
+  const oldestShown = hasMore ? (lines.at(-1)?.revision ?? 0) : 0;
+  const isShown = (gap: Revisions): boolean => gap.toRevision >= oldestShown;
+  const shownGaps = gaps.filter(isShown);
+  const authorGaps = isByAuthor ? known.gaps.filter(isShown) : [];
+  // Every source discards its oldest changes, so a list is whole without those.
+  const isMissing = (gap: Revisions): boolean =>
+    (isDamaged || gap.fromRevision > firstRevision) && !isSummarized(gap, known.changes);
+  const isWhole = !lacksCluster && ![...shownGaps, ...authorGaps].some(isMissing);
+  const exitCode = isWhole ? exitCodes.done : exitCodes.noVerdict;
   if (flags.json) return exitCode;
   if (hasMore) terminal.note('there are earlier changes; raise --limit, or add --before with a revision');
-  const oldestShown = hasMore ? (lines.at(-1)?.revision ?? 0) : 0;
   const noteGaps = (all: readonly Revisions[], cause: string): void => {
-    for (const gap of all)
-      if (gap.toRevision >= oldestShown)
-        terminal.note(`revisions ${gap.fromRevision} to ${gap.toRevision} ${cause}`);
+    for (const gap of all) terminal.note(`revisions ${gap.fromRevision} to ${gap.toRevision} ${cause}`);
   };
-  noteGaps(gaps, causeOfGaps(hasArchive, recorded));
-  if (isByAuthor) noteGaps(known.gaps, 'are not in the trail, so their authors are unknown');
+  noteGaps(shownGaps, causeOfGaps(hasArchive, recorded));
+  noteGaps(authorGaps, 'are not in the trail, so their authors are unknown');
   return exitCode;
 }

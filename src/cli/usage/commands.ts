@@ -72,7 +72,7 @@ export async function duCommand(prefix: string, flags: UsageFlags, terminal: Ter
   if (!flags.json)
     for (const group of silentGroups)
       terminal.note(`warning: keys are missing, because ${silenceText(group)}`);
-  return printResult(
+  const exitCode = printResult(
     terminal,
     flags,
     {
@@ -83,6 +83,7 @@ export async function duCommand(prefix: string, flags: UsageFlags, terminal: Ter
     },
     joinLines([...table(['KEYS', 'BYTES', 'HISTORY', 'PREFIX'], rows), ...quotaSection(quotas)]),
   );
+  return silentGroups.length > 0 ? exitCodes.unreachable : exitCode;
 }
 
 const noRates: Rates = { name: Buffer.alloc(0), reads: 0, writes: 0, bytes: 0 };
