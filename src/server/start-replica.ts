@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import { recordProtection, reportMissingProtection } from '../api/access/protection.js';
 import { compactByPolicy } from '../api/etcd/auto-compaction.js';
 import { databaseSize } from '../api/etcd/maintenance.js';
@@ -81,6 +82,9 @@ export interface VotingReplica extends RunningReplica {
   awaitsFounders(): boolean;
 }
 
+/** A backup directory that hangs must not keep a program from starting its replica again. */
+const backupsCloseLimitMs = 30_000;
+
 /** Like `startReplica`, with a configuration that is already validated. */
 export async function runReplica(config: ReplicaConfig): Promise<VotingReplica> {
   const { cluster, logger, dataDirectory = null } = config;
@@ -104,7 +108,7 @@ export async function runReplica(config: ReplicaConfig): Promise<VotingReplica> 
     await moving;
     await storage.release();
     await trailDirectory?.release();
-    await backingUp;
+    await Promise.race([backingUp, sleep(backupsCloseLimitMs, undefined, { ref: false })]);
     backupThread?.close();
   };
   try {

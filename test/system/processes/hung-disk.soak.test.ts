@@ -2,6 +2,7 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { failure, put, range } from '../../api/etcd/etcd-client.js';
+import { TestProcess } from '../../support/process.js';
 import { hangLimitMs } from '../../support/run-settings.js';
 import { until } from '../../support/until.js';
 import { runCommand } from './command.js';
@@ -112,5 +113,30 @@ describe('replicas whose writes and syncs block', function () {
     await heal();
     await logged(1, 'backup-saved');
     await logged(1, 'backup-responds');
+  });
+});
+
+describe('an embedded replica whose backup directory hangs', function () {
+  this.timeout(3 * hangLimitMs);
+
+  it('can be closed, and started again', async () => {
+    const program = `
+      import { startReplica } from ${JSON.stringify(import.meta.resolve('../../../src/index.js'))};
+      const options = { dataDirectory: process.argv[1] + '/data', backups: { directory: process.argv[1] + '/backups' } };
+      await (await startReplica(options)).close();
+      await startReplica(options);
+      console.log('started again');
+    `;
+    const directory = await temporaryDirectory();
+    const shim = new HangFiles(directory.path);
+    await shim.hang(join(directory.path, 'backups'), ['list']);
+    const words = [process.execPath, '--input-type=module', '--eval', program, directory.path];
+    const embedding = new TestProcess(words, shim.environment);
+    try {
+      await until('it starts again', hangLimitMs, () => embedding.stdout.includes('started again') || undefined);
+    } finally {
+      await embedding.stop();
+      await directory.remove();
+    }
   });
 });
