@@ -2,6 +2,7 @@
 
 import type { Slot } from '../replicated-log/ids.js';
 import { bufferOf } from '../runtime/bytes.js';
+import { crc32 } from '../runtime/crc32.js';
 import type { Disk, DiskFile } from '../storage/disk.js';
 import { headOf, lineStart, markOf, newline, parseLine, type Head } from './lines.js';
 
@@ -12,6 +13,8 @@ export interface TrailFile {
   readonly head: Head | undefined;
   /** Of its complete lines. */
   readonly bytes: number;
+  /** The CRC-32 that these bytes had when they were written, if it is known. */
+  readonly crc?: number | undefined;
 }
 
 /** What the files have. A crash can leave only the first lines of a slot, which the replay completes. */
@@ -98,27 +101,37 @@ export interface FoundFiles {
         readonly position: Position;
         readonly directory: string;
         readonly logFrame: number;
-        /** Whether the last file has zeros that no crash explains. */
-        readonly hasHole: boolean;
+        /** Whether the last file differs from what was written, in a way that no crash explains. */
+        readonly isAltered: boolean;
       }
     | undefined;
 }
 
 export async function recoverFiles(disk: Disk): Promise<FoundFiles> {
-  const files: TrailFile[] = [];
-  for (const name of await disk.list()) if (namePattern.test(name)) files.push(await describe(disk, name));
+  const found: TrailFile[] = [];
+  for (const name of await disk.list()) if (namePattern.test(name)) found.push(await describe(disk, name));
+  const files = found.map((file, index): TrailFile => ({
+    ...file,
+    crc: found[index + 1]?.head?.previousCrc,
+  }));
   for (let last = files.pop(); last !== undefined; last = files.pop()) {
     const content = await cutTornEnd(disk, last);
     if (content.includes(newline)) {
-      files.push({ ...last, bytes: content.length });
       await disk.syncDirectory();
       const position = positionIn(content);
       const lastMark = lineStart(content, Math.max(0, content.lastIndexOf(markNeedle)));
-      const logFrame = markOf(parseLine(content, lastMark))?.logFrame ?? 0;
-      const hasHole = content.includes(0);
+      const mark = parseLine(content, lastMark);
+      const logFrame = markOf(mark)?.logFrame ?? 0;
+      // A mark has the checksum of the bytes before it.
+      const markedCrc = mark?.['crc'];
+      const foundCrc = crc32(content);
+      const crc =
+        typeof markedCrc === 'number' ? crc32(content.subarray(lastMark), markedCrc >>> 0) : foundCrc;
+      files.push({ ...last, bytes: content.length, crc });
+      const isAltered = crc !== foundCrc || content.includes(0);
       return {
         files,
-        end: last.head && position && { position, directory: last.head.directory, logFrame, hasHole },
+        end: last.head && position && { position, directory: last.head.directory, logFrame, isAltered },
       };
     }
     await disk.remove(last.name);

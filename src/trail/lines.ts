@@ -106,6 +106,8 @@ export interface Head {
   readonly logFrame: number;
   /** The size of the previous file. */
   readonly previousBytes: number;
+  /** The CRC-32 of the previous file. Release 0.7.0 has written none. */
+  readonly previousCrc: number | undefined;
   /** Present if a gap ends here. It also overrides the earlier records of these revisions. */
   readonly fromRevision: number | undefined;
 }
@@ -170,13 +172,14 @@ export function markOf(line: Fields | undefined): Mark | undefined {
 
 export function headOf(line: Fields | undefined): Head | undefined {
   const mark = markOf(line);
-  const { type, time, directory, previousBytes, fromRevision } = line ?? {};
+  const { type, time, directory, previousBytes, previousCrc, fromRevision } = line ?? {};
   if (mark === undefined || (type !== 'start' && type !== 'gap')) return undefined;
   return {
     ...mark,
     timeMs: Date.parse(textIn(time)),
     directory: textIn(directory),
     previousBytes: countIn(previousBytes),
+    previousCrc: isInteger(previousCrc) ? previousCrc : undefined,
     fromRevision: type === 'gap' ? countIn(fromRevision) : undefined,
   };
 }

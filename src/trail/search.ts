@@ -10,6 +10,7 @@ import type {
 import { callerNamed } from '../replicated-log/authors-wire.js';
 import { toBinaryString } from '../runtime/bytes.js';
 import type { Clock } from '../runtime/clock.js';
+import { crc32 } from '../runtime/crc32.js';
 import { TimeSlices } from '../runtime/time-slices.js';
 import { includes, type Span } from '../state/shards/spans.js';
 import type { Disk } from '../storage/disk.js';
@@ -58,15 +59,16 @@ export function* sectionsOf({ files, revision, presentRevision }: Source): Gener
   yield* from(firstRevision);
 }
 
-/** Returns undefined if the file is missing or has a hole. */
+/** Returns undefined if the file is missing or damaged. Its checksum can be compared only if all of it is read. */
 export async function contentOf(
   disk: Disk,
-  { name, bytes }: TrailFile,
+  { name, bytes, crc }: TrailFile,
   limitBytes = bytes,
 ): Promise<Buffer | undefined> {
   const length = Math.min(bytes, limitBytes);
   const content = await readStart(disk, name, length).catch(() => undefined);
-  return content?.length === length && !content.includes(0) ? content : undefined;
+  if (content?.length !== length || content.includes(0)) return undefined;
+  return length < bytes || crc === undefined || crc32(content) === crc ? content : undefined;
 }
 
 function* linesWith(content: Buffer, needle: Buffer): Generator<number> {

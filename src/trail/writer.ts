@@ -6,6 +6,7 @@
 
 import { withDeadline } from '../runtime/abort.js';
 import type { Clock, Timer } from '../runtime/clock.js';
+import { crc32 } from '../runtime/crc32.js';
 import { errorMessage } from '../runtime/errors.js';
 import type { Logger } from '../runtime/logger.js';
 import type { Disk, DiskFile } from '../storage/disk.js';
@@ -256,7 +257,7 @@ export class TrailWriter {
     this.#position = end.position;
     this.#file = await this.#persist(() => disk.open(last.name));
     this.#hasRecords = true;
-    this.#isAltered = end.hasHole;
+    this.#isAltered = end.isAltered;
   }
 
   async #addStretch({ after, through, lines, preface, reason }: Stretch): Promise<void> {
@@ -325,6 +326,7 @@ export class TrailWriter {
       ...identity,
       logFrame: logFrame(),
       previousBytes: previous?.bytes ?? 0,
+      previousCrc: previous?.crc,
     };
     const head = Buffer.from(lineOf(unixTimeMs(), missing ? 'gap' : 'start', fields));
     const number = (previous?.number ?? 0) + 1;
@@ -333,7 +335,10 @@ export class TrailWriter {
     this.#file = file;
     await this.#persist(() => file.write(0, head));
     await this.#persist(() => disk.syncDirectory());
-    this.#files = [...this.#files, { name, number, head: headOf(parseLine(head, 0)), bytes: head.length }];
+    this.#files = [
+      ...this.#files,
+      { name, number, head: headOf(parseLine(head, 0)), bytes: head.length, crc: crc32(head) },
+    ];
     this.#position = positionAfter(point);
     this.#markedSlot = point.slot;
     this.#isSynced = false;
@@ -359,7 +364,11 @@ export class TrailWriter {
       const bytes = Buffer.from(this.#text);
       this.#text = '';
       await this.#persist(() => file.write(last.bytes, bytes));
-      this.#files = this.#files.with(-1, { ...last, bytes: last.bytes + bytes.length });
+      this.#files = this.#files.with(-1, {
+        ...last,
+        bytes: last.bytes + bytes.length,
+        crc: crc32(bytes, last.crc),
+      });
       this.#isSynced = false;
     }
     this.written = { files: this.#files, revision: this.#position.revision };
@@ -371,7 +380,10 @@ export class TrailWriter {
     const slot = nextSlot - 1;
     if (lineCount === 0 && slot !== this.#markedSlot) {
       this.#markedSlot = slot;
-      await this.#addLine(lineOf(unixTimeMs(), 'mark', { slot, revision, logFrame: logFrame() }));
+      // The checksum must be that of the file which gets the mark.
+      if (this.#file !== undefined && this.#needsNewFile) await this.#beginFile();
+      const crc = crc32(Buffer.from(this.#text), this.#files.at(-1)?.crc);
+      await this.#addLine(lineOf(unixTimeMs(), 'mark', { slot, revision, logFrame: logFrame(), crc }));
     }
     await this.#write();
     await this.#datasync();

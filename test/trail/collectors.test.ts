@@ -63,4 +63,22 @@ describe('a trail that other programs read and rotate', () => {
       expect(member.text).to.include('"key":"later"');
       expect(member.trail.writer.gaps.get('altered')).to.equal(1);
     });
+
+  for (const [file, key] of Object.entries({ 'an earlier file': 'k10', 'the open file': 'k39' }))
+    it(`counts ${file} with a flipped bit as a gap, also after a restart`, async () => {
+      const member = await Member.start({ fileBytes: 2000 });
+      for (let index = 10; index < 40; index += 1) member.apply([put(`k${index}`)]);
+      await member.snapshot();
+      for (const name of member.disk.fileNames()) {
+        const offset = Buffer.from(member.disk.fileContent(name)).indexOf(`"${key}"`);
+        if (offset >= 0) member.disk.overwrite(name, offset + 1, Buffer.from('j'));
+      }
+      for (let round = 0; round < 3; round += 1) {
+        const { changes, gaps } = await member.search('k', { isPrefix: true });
+        const lostCount = gaps.reduce((sum, gap) => sum + gap.toRevision - gap.fromRevision + 1, 0);
+        expect(lostCount).to.be.within(1, 15);
+        expect(changes.length + lostCount).to.equal(30);
+        await member.restart();
+      }
+    });
 });

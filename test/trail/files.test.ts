@@ -334,7 +334,7 @@ describe('the revision at a time', () => {
       );
   });
 
-  it('is unknown next to a record that an edit has made unreadable', async () => {
+  it('is unknown in a file with a record that an edit has made unreadable', async () => {
     const member = await Member.start();
     await putEach(member, 6);
     const [name = ''] = member.disk.fileNames();
@@ -344,7 +344,7 @@ describe('the revision at a time', () => {
     }
     const found = [];
     for (const second of [1.5, 3.5, 4.5, 6.05]) found.push(await find(member, second));
-    expect(found).to.deep.equal([2, 'GAP', 5, 'GAP']);
+    expect(found).to.deep.equal(['GAP', 'GAP', 'GAP', 'GAP']);
   });
 
   it('is unknown in a file that a program has written again in another form', async () => {
