@@ -98,6 +98,8 @@ const someReplicas = {
   archiveQueue: fixed(16),
   /** With a trail, the lines that wait for its disk. A search reads as much. */
   trailQueue: { ...fixed(16), times: 2 },
+  /** The threads of the trail and of the backup directory. */
+  fileThreads: { ...fixed(8), times: 2 },
 
   /** With shards, the open calls to another group. Each further group that is flooded adds as much. */
   groupCalls: { size: 16, most: 74 },
