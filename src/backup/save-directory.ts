@@ -9,6 +9,7 @@ import {
   type SalvageReport,
 } from '../replica/directory/salvage.js';
 import type { Slot } from '../replicated-log/ids.js';
+import { isSettled, latestEpoch } from '../replicated-log/membership.js';
 import { backupProblem } from '../state/shards/holdings.js';
 import { silentLogger } from '../runtime/logger.js';
 import { beginSnapshotFile } from '../storage/snapshots/files.js';
@@ -35,21 +36,30 @@ interface SavedState {
   readonly digest: string;
 }
 
-export type SavedDirectory = SavedState & Pick<SalvagedState, 'problems'> & { readonly replica: number };
+export type SavedDirectory = SavedState & { readonly replica: number };
 export type SavedSurvivors = SavedState & SalvageReport;
 
 /**
  * Saves the state in a data directory that no process uses to a file, and leaves the directory as it is. The state ends with
  * the last slot that the replica had recorded as decided without a gap. Acknowledged writes after it may exist on others.
- * @throws DirectoryInUse, UnusableDirectory, DirectoryMismatch, StorageDamage; SnapshotError if the directory has no state
+ * @throws DirectoryInUse, UnusableDirectory, DirectoryMismatch, StorageDamage; SnapshotError if the directory has no state, or is damaged
  */
 export async function saveDirectory(dataDirectory: string, output: SnapshotOutput): Promise<SavedDirectory> {
-  const { identity, state, problems, close } = await readDirectory(dataDirectory);
+  const salvaged = await readDirectory(dataDirectory);
+  const { identity, state, problems, close } = salvaged;
   try {
+    // The vote of the only voter is a decision, whose record a crash can have lost.
+    const { voters } = latestEpoch(state.membership);
+    if (isSettled(state.membership) && voters.length === 1 && voters[0] === identity.replica)
+      combineSurvivors([salvaged]);
     if (state.applied === undefined) throw nothingToSave(dataDirectory, problems);
+    if (problems.length > 0)
+      throw new SnapshotError(
+        `${dataDirectory} is damaged: ${problems.join('; ')}. Nothing was saved. Use another replica, or take what is left with \`synod member salvage FILE --data-dir ${dataDirectory}\``,
+      );
     const partial = backupProblem(state.administration.sharding, 'synod');
     if (partial !== undefined) throw new SnapshotError(partial);
-    return { replica: identity.replica, ...(await writeState(state, state.applied, output)), problems };
+    return { replica: identity.replica, ...(await writeState(state, state.applied, output)) };
   } finally {
     await close();
   }

@@ -176,7 +176,7 @@ describe('the place of the files in a data directory', () => {
     await stop(first);
     expect([names(data), names(joined)]).to.deep.equal([['member'], ['config', 'member']]);
     expect(names(data, 'member')).to.include('.touch');
-    expect(await save(data)).to.deep.include({ keys: count, problems: [] });
+    expect(await save(data)).to.include({ keys: count });
     expect(await read(await start(large), `key-${count - 1}`)).to.equal(value);
   });
 

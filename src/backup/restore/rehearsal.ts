@@ -5,7 +5,6 @@ import { join } from 'node:path';
 import { ExternalSort } from '../../nodejs/external-sort.js';
 import { defaultEngine } from '../../bootstrap/defaults.js';
 import { saveDirectory } from '../save-directory.js';
-import { SnapshotError } from './errors.js';
 import type { SavedFile } from './reader.js';
 import { restoreSnapshot } from './restore.js';
 import { openSavedFile } from './saved-file.js';
@@ -60,6 +59,8 @@ export class Rehearsal {
       // The replica is never started.
       peers: [{ id: 1, address: 'localhost:2380' }],
       engine: defaultEngine,
+      // The files are judged, and not the clock of this machine.
+      bumpRevision: 1,
       onProgress: (bytes, phase) => {
         this.signal.throwIfAborted();
         if (phase === 'reading') onProgress?.(bytes);
@@ -72,9 +73,7 @@ export class Rehearsal {
   async compare(): Promise<Comparison> {
     const { directory, signal } = this;
     const path = join(directory, 'restored.synod');
-    const { problems } = await saveDirectory(this.#dataDirectory, { path, signal });
-    if (problems.length > 0)
-      throw new SnapshotError(`the restored directory is damaged: ${problems.join('; ')}`);
+    await saveDirectory(this.#dataDirectory, { path, signal });
     const restoredStates = savedStates(await openSavedFile(path), withHashedValue, signal, directory);
     const differences: Difference[] = [];
     let differentKeys = 0;

@@ -98,11 +98,9 @@ async function saveFromDirectory(
   const saved = await saveFile(file, flags, terminal, (output) =>
     saveDirectory(dataDir, { ...output, format: flags.format }),
   );
-  const { replica, through, keys, bytes, digest, problems } = saved;
-  const trouble = problems.join('; ');
-  printFields({ file, replica, through, keys, bytes, digest, ...(json && { trouble }) }, flags, terminal);
+  const { replica, through, keys, bytes, digest } = saved;
+  printFields({ file, replica, through, keys, bytes, digest, ...(json && { trouble: '' }) }, flags, terminal);
   if (json) return exitCodes.done;
-  if (trouble !== '') terminal.note(`warning: the data directory is damaged: ${trouble}`);
   terminal.note(
     `${file} contains the writes of slots 0 to ${through}. Other replicas may hold later acknowledged writes: ` +
       '`synod member salvage` combines all remaining directories',
