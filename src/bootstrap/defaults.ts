@@ -5,7 +5,6 @@ export {
   defaultRequestLimits,
   highestRequestLimits,
   lowestRequestLimits,
-  defaultRevisionBump,
   lostAfterMs,
   unknownLeaseTtlSeconds,
 } from '../state/limits.js';

@@ -102,12 +102,12 @@ export async function findFiles(dataDirectory: string, layout: Layout): Promise<
   if (hasEtcdData && [...top, ...below].includes(identityFile))
     throw new DirectoryMismatch(
       `${dataDirectory} holds the data of both Synod and etcd, because one was started on the directory of the other. ` +
-        `To use Synod's data, move snap and wal out of ${member}. To use etcd's, restore its snap/db into a new directory`,
+        `To use Synod's data, move snap and wal out of ${member}. To use etcd's, restore a snapshot of that etcd into a new directory`,
     );
   if (hasEtcdData)
     throw new DirectoryMismatch(
-      `${dataDirectory} holds the data of etcd, which must be imported. Move ${member} aside, and run ` +
-        '`synod etcdutl snapshot restore` with a snapshot or its snap/db; or start with another --data-dir, and run `synod migrate`',
+      `${dataDirectory} holds the data of etcd, which must be imported. Save a snapshot with etcdctl, move ${member} aside, and run ` +
+        '`synod etcdutl snapshot restore` with that file; or start with another --data-dir, and run `synod migrate`',
     );
   const hasState = below.some((name) => isReplicaFile(name) || name === successorFolder);
   if (top.includes(identityFile)) {

@@ -31,6 +31,7 @@ import { DiskHealth } from './health/disk-health.js';
 import { DivergenceDetector, type CheckpointMismatch } from './health/divergence.js';
 import type { Engine, EngineName, EngineOptions, RecoveredEngine } from './engine/engine.js';
 import { KeyValueFrontend } from './requests/frontend.js';
+import { FirstRevision } from './first-revision.js';
 import { Handover } from './engine/handover.js';
 import { LeaseExpiry } from './leases/expiry.js';
 import { maintainLimits, requestLimitsOf } from './limits.js';
@@ -105,6 +106,7 @@ export class Replica<Opened extends Engine = Engine> {
   readonly #admission: VotingAdmission;
   readonly #snapshots: SnapshotManager;
   readonly #leaseExpiry: LeaseExpiry;
+  readonly #firstRevision: FirstRevision;
   readonly #membership: MembershipManager;
   readonly #closing = new AbortController();
   readonly #missingThrough: Slot | undefined;
@@ -225,7 +227,9 @@ export class Replica<Opened extends Engine = Engine> {
       closing,
       leader: () => actingReplica(this),
     });
+    this.#firstRevision = new FirstRevision(state, log, settings);
     this.frontend = new KeyValueFrontend({
+      firstRevision: this.#firstRevision,
       parameters: settings.sessionParameters,
       numbersBatches: () => state.version.numbersBatches,
       reads: () => settings.reads,
@@ -258,7 +262,10 @@ export class Replica<Opened extends Engine = Engine> {
       findRenewals: (ids) => this.pendingRenewals.find(ids),
       versions: () => state.versions,
       stateChanged: state.changed,
-      isHeld: (lease) => isClosed(state.administration) || isHeld(state.administration, lease),
+      isHeld: (lease) =>
+        this.#firstRevision.isPending ||
+        isClosed(state.administration) ||
+        isHeld(state.administration, lease),
       propose: (command: LeaseCommand) => log.propose(encodeCommand(command), closing),
       ...{ ...turns, log, random: settings.random },
     });
@@ -327,6 +334,7 @@ export class Replica<Opened extends Engine = Engine> {
     this.#snapshots.start();
     this.#leaseExpiry.start();
     this.#membership.start();
+    void this.#firstRevision.run(() => this.#participates, this.#closing.signal);
     void this.diskHealth.watch(this.helloProtocol, this.#closing.signal);
     void raiseStateVersion({
       ...this.#settings,
@@ -486,7 +494,12 @@ export class Replica<Opened extends Engine = Engine> {
 
   /** Whether requests to this replica can succeed now. Every signal of readiness reports this. */
   get serving(): boolean {
-    return this.#participates && this.#readTrouble === '' && this.#accessTrouble === '';
+    return (
+      this.#participates &&
+      !this.#firstRevision.isPending &&
+      this.#readTrouble === '' &&
+      this.#accessTrouble === ''
+    );
   }
 
   /** Such a replica still votes. */
@@ -532,7 +545,11 @@ export class Replica<Opened extends Engine = Engine> {
       agreedCheckpoint: this.#divergenceDetector.agreed,
       digestChecks: { ...this.#divergenceDetector.checks },
       unavailableReason:
-        this.#accessTrouble || this.#unavailableReason() || this.#readTrouble || this.warning(),
+        this.#accessTrouble ||
+        this.#firstRevision.trouble ||
+        this.#unavailableReason() ||
+        this.#readTrouble ||
+        this.warning(),
     });
   }
 

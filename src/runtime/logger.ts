@@ -57,6 +57,7 @@ export type LogEvent =
   | 'traces-dropped'
   | 'trace-variable-ignored'
   | 'peer-message-refused'
+  | 'clock-refused'
   | 'replica-stopped'
   | 'replica-suspended'
   | 'state-diverged'

@@ -22,7 +22,7 @@ interface FoundData {
 }
 
 const etcdRemedy =
-  'To import it, stop etcd and restore its snap/db into a new directory with `synod snapshot restore` or ' +
+  'To import it, run `etcdctl snapshot save` at that etcd, and restore the file into a new directory with `synod snapshot restore` or ' +
   '`synod etcdutl snapshot restore`; or start with another --data-dir, and run `synod migrate`';
 
 const descriptions: Record<FoundData['kind'], (path: string) => string> = {

@@ -62,6 +62,9 @@ export const initialAdministration: Administration = {
 export const isClosed = ({ isImporting, freeze }: Administration): boolean =>
   isImporting || freeze !== undefined;
 
+/** Whether the members of a restored cluster have yet to agree on their first revision. */
+export const isProvisional = ({ origin }: Administration): boolean => origin?.isProvisional === true;
+
 /** Says why the store is closed; empty if it is open. */
 export function closureOf({ isImporting, freeze }: Administration): string {
   if (freeze?.successorClusterId !== undefined)

@@ -83,8 +83,8 @@ export const describeSessionParameters = (parameters: SessionParameters): string
   `${parameters.sessionRepliesLimitBytes} bytes per session, window ${parameters.sequenceWindow}`;
 
 /**
- * A restore adds this to the revision, because the old cluster may have issued revisions after the backup. It covers 10^9 writes of a
- * cluster with shards, where each takes up to 1,024 revisions. No file shows that its cluster stayed without shards after it was saved.
+ * A restore adds at least this to a revision that does not come from the clock; see replica/clock-revision.ts. It covers 10^9 writes after the
+ * backup of a cluster with shards, where each takes up to 1,024 revisions.
  */
 export const defaultRevisionBump = 1024e9;
 

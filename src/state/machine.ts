@@ -364,6 +364,13 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     this.#state.limits = inheritedLimits;
   }
 
+  /** After `beginCluster`: leaves the first revision to the members; see parts/first-revision.ts. The change is not in the log. */
+  markProvisional(): void {
+    const { administration } = this;
+    const origin = administration.origin && { ...administration.origin, isProvisional: true };
+    this.#state.administration = { ...administration, origin };
+  }
+
   /** For the restore of a trial: opens the store at its last whole revision. The change is not in the log. */
   openCopy(): void {
     const { source: _source, relays: _relays, ...administration } = this.#state.administration;

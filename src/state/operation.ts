@@ -75,7 +75,9 @@ export type Command =
   /** From state version 9 on. */
   | { readonly kind: 'shard'; readonly command: ShardCommand }
   /** From state version 15 on. */
-  | CountPrefix;
+  | CountPrefix
+  /** From state version 18 on. */
+  | { readonly kind: 'first-revision'; readonly revision: number };
 
 /** What a `store-write` runs once. Users can change from state version 7 on, and quotas from 15 on. */
 export type SessionOperation =
@@ -128,7 +130,7 @@ export type Result =
   | MemberResult
   /** Of a `LimitsCommand`, which has no effect before state version 6. */
   | { readonly kind: 'limits-set' }
-  /** Of a `Login`, a `CountPrefix` or an `ImportStep`, with the reason if it was rejected. */
+  /** Of a `Login`, a `CountPrefix`, a first revision or an `ImportStep`, with the reason if it was rejected. */
   | { readonly kind: 'administered'; readonly problem?: string }
   | { readonly kind: 'sharded'; readonly result: ShardResult }
   | { readonly kind: 'refused'; readonly refusal: SessionRefusal; readonly detail: string };

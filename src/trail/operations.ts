@@ -159,6 +159,8 @@ export function hasEffect(entry: Entry, result: Result, before: Settings, after:
         return kind.value.kind?.$case === 'forget' && after.leaseCount < before.leaseCount;
       return kind?.$case === 'change' && before.administration.sharding !== after.administration.sharding;
     }
+    case 'first-revision':
+      return before.administration !== after.administration;
     case 'set-alarm':
       return differ(before.limits?.alarms, after.limits?.alarms);
     default:

@@ -45,7 +45,7 @@ describe('synod backup verify', () => {
     const optionsOf = (group: number) =>
       group === 1 ? { backups: { directory: archive, archive: true } } : {};
     await Groups.with({ groups: 3, optionsOf }, async (groups) => {
-      const at = (group: number) => ['--endpoints', groups.endpoints(group).join()];
+      const at = (group: number) => ['--endpoints', groups.endpoints(group).join(), '--max-age', '1h'];
       const client = etcdAt(groups)(1);
       await groups.allow('t/');
       await groups.join(2);

@@ -3,6 +3,7 @@ import { cp } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Clerk, ClerkError, startReplica, type RunningReplica } from '../../src/index.js';
 import { peerAddressOf } from '../../src/server/addresses.js';
+import { revisionAt } from '../../src/replica/clock-revision.js';
 import { runCommandLine } from '../cli/fake-terminal.js';
 import { temporaryDirectory } from '../system/processes/temporary-directory.js';
 import { untilAllServe } from '../support/all-serve.js';
@@ -81,11 +82,13 @@ describe('revisions and watches after a restore', () => {
     await before.release();
     await stop(first);
 
-    const restored = await restore('backup', 'second');
+    const least = await restore('backup', 'second');
     const second = await start('second');
     const after = await clerk.lock('lock');
     expect(after.fence).to.be.above(before.fence);
-    expect([restored, after.fence]).to.deep.equal([saved + 1024e9, saved + 1024e9 + 1]);
+    expect(least).to.equal(saved + 1024e9);
+    const restored = after.fence - 1;
+    expect(restored).to.be.above(least);
     await after.release();
     const last = await put(clerk, 'later');
     await stop(second);
@@ -110,14 +113,15 @@ describe('revisions and watches after a restore', () => {
     });
   });
 
-  it('bumps the revision of a salvaged cluster once', async () => {
+  it('takes the revision of a salvaged cluster from the clock', async () => {
     const first = await start('first');
     const last = await put(newClerk(), 'salvaged');
     await stop(first);
     await synod('member', 'salvage', at('file'), '--data-dir', at('first'));
-    await restore('file', 'second');
+    expect(await restore('file', 'second')).to.equal(last + 1024e9);
+    const earliest = revisionAt(Date.now());
     await start('second');
-    expect(await put(newClerk(), 'new')).to.equal(last + 1024e9 + 1);
+    expect(await put(newClerk(), 'new')).to.be.within(earliest, revisionAt(Date.now()) + 1);
   });
 
   it('keeps the revision and the history with --bump-revision 0', async () => {

@@ -9,6 +9,7 @@ import type { SendReply } from '../../rpc/handlers.js';
 import { Cancellation } from '../../runtime/cancellation.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
 import { ReadExpired } from '../../runtime/table.js';
+import { isProvisional } from '../../state/administration.js';
 import type { StoreEvent } from '../../state/mvcc/history.js';
 import { unlimited, type KeyRange } from '../../state/mvcc/key-range.js';
 import { isTombstone, type Version } from '../../state/mvcc/version.js';
@@ -143,7 +144,7 @@ export class WatchStream {
   /** A response is missing, so nothing more may be sent. */
   #hasFailed = false;
   readonly #closed = new Cancellation();
-  /** Defined while a new watch waits for other groups. */
+  /** Defined while a new watch waits for other groups, or for the first revision. */
   #queued: Queued[] | undefined;
   #unsentBytes = 0;
   /** The part of that from watches with little in transit. It has the same limit by itself, so others cannot use up its room. */
@@ -216,6 +217,10 @@ export class WatchStream {
 
   #create(request: WatchCreateRequest): void {
     const view = this.api.backend.view();
+    if (isProvisional(view.administration)) {
+      void this.#continueAfter(this.#firstRevision(), () => this.#create(request));
+      return;
+    }
     const { key, rangeEnd, ...options } = request;
     const range = rangeOf({ key: key.length === 0 ? smallestKey : key, rangeEnd });
     const cancelReason = this.#refusalOf(request, range);
@@ -225,20 +230,31 @@ export class WatchStream {
     }
     const prepared = this.api.feed.prepare?.(range, nearestExact(options.startRevision), this.#closed);
     if (prepared === undefined) this.#start(options, range, view);
-    else void this.#startLater(options, range, prepared);
+    else void this.#continueAfter(prepared, (start) => this.#start(options, range, start));
+  }
+
+  /** A watch that began before the first revision of a restored cluster would pass that compaction without an error. */
+  #firstRevision(): Promise<void> {
+    const { backend } = this.api;
+    return new Promise((resolve) => {
+      const check = (): void => {
+        if (!this.#closed.aborted && isProvisional(backend.view().administration)) return;
+        backend.stateChanged.remove(check);
+        this.#closed.removeEventListener('abort', check);
+        resolve();
+      };
+      backend.stateChanged.add(check);
+      this.#closed.addEventListener('abort', check);
+    });
   }
 
   /** Clients match responses to requests by their order, so later requests wait. */
-  async #startLater(
-    options: Watch['options'],
-    range: KeyRange,
-    prepared: Promise<WatchStart>,
-  ): Promise<void> {
+  async #continueAfter<Value>(prepared: Promise<Value>, create: (value: Value) => void): Promise<void> {
     const queued: Queued[] = (this.#queued = []);
-    const start = await prepared;
+    const value = await prepared;
     this.#queued = undefined;
     if (this.#closed.aborted) return;
-    this.#start(options, range, start);
+    create(value);
     for (const { request } of queued) this.receive(request);
     for (const { onTaken } of queued) onTaken();
   }

@@ -123,16 +123,16 @@ async function readDirectory(
 /** The backups and the files of revisions in a directory, of any replicas and clusters. */
 export class Archive {
   /**
-   * @param revisionProblems of the files of revisions, oldest first
-   * @param problems the same, followed by those of the backups that have been read so far
+   * @param segments all files of revisions, also unreadable ones, in the order of `listFiles`
+   * @param problems of those files, oldest first, followed by those of the backups that have been read so far
    */
   private constructor(
     readonly directory: string,
     readonly files: Files,
     readonly backups: readonly NamedFile[],
+    readonly segments: readonly Segment[],
     readonly histories: readonly ArchivedHistory[],
-    readonly revisionProblems: readonly string[],
-    readonly problems = [...revisionProblems],
+    readonly problems: string[],
     private readonly opened = new Map<string, Promise<SavedFile | undefined>>(),
   ) {}
 
@@ -141,13 +141,20 @@ export class Archive {
     const { segments, backups } = await readDirectory(directory, files);
     const stretches = stretchesOf(segments);
     const histories = await historiesOf(stretches, savedMembers);
-    return new Archive(directory, files, backups, histories, problemsOf(segments, stretches, backups));
+    return new Archive(
+      directory,
+      files,
+      backups,
+      segments,
+      histories,
+      problemsOf(segments, stretches, backups),
+    );
   }
 
   /** Has only the revisions of one history, but the backups and the problems of the whole directory. */
   of(history: ArchivedHistory): Archive {
-    const { directory, files, backups, revisionProblems, problems } = this;
-    return new Archive(directory, files, backups, [history], revisionProblems, problems, this.opened);
+    const { directory, files, backups, segments, problems } = this;
+    return new Archive(directory, files, backups, segments, [history], problems, this.opened);
   }
 
   get stretches(): Stretch[] {

@@ -1,6 +1,6 @@
 /**
- * No two clusters that are restored from one archive may issue the same revision, but the members of one cluster are restored by separate
- * commands and must begin alike. A restore id fixes the first revision, and with it the cluster id. For commands without one, each command
+ * No two clusters that are restored from one archive may have the same id, but the members of one cluster are restored by separate
+ * commands and must begin alike. A restore id has a serial number, and fixes the cluster id. For commands without one, each command
  * leaves an empty file in the archive: a later one joins a restore of the same state and members until all of those have such a file.
  */
 
@@ -24,18 +24,15 @@ export interface RestoredMembers {
 
 export interface PlannedRestore {
   readonly id: string;
-  readonly startRevision: number;
   /** `named`: by its id. `joined`: because it is incomplete. */
   readonly kind: 'new' | 'joined' | 'named';
   /** The archive records that a member of this command was restored with this id before. */
   readonly isRepeated: boolean;
-  /** The archive has a restore or a history with higher revisions. */
-  readonly isOvertaken: boolean;
   readonly record: () => Promise<void>;
 }
 
 interface RestoreRecord {
-  readonly startRevision: number;
+  readonly serial: number;
   readonly stateHash: string;
   readonly group: number;
   readonly peersHash: string;
@@ -61,11 +58,10 @@ function stateHashOf({ file }: Moment, { group, peers }: RestoredMembers): strin
   ]);
 }
 
-const idOf = (startRevision: number, stateHash: string): string =>
-  `${startRevision}-${hashOf([startRevision, stateHash])}`;
+const idOf = (serial: number, stateHash: string): string => `${serial}-${hashOf([serial, stateHash])}`;
 
-const nameOf = ({ startRevision, stateHash, group, peersHash, memberCount, id }: RestoreRecord): string =>
-  `restored-${startRevision}-${stateHash}-${group}-${peersHash}_${memberCount}-${id}`;
+const nameOf = ({ serial, stateHash, group, peersHash, memberCount, id }: RestoreRecord): string =>
+  `restored-${serial}-${stateHash}-${group}-${peersHash}_${memberCount}-${id}`;
 
 /** The names of earlier releases have no number of members. */
 function recordNamed(name: string): RestoreRecord | undefined {
@@ -73,7 +69,7 @@ function recordNamed(name: string): RestoreRecord | undefined {
     /^restored-(\d+)-(\w+)-(\d+)-([\da-f]+)(?:_(\d+))?-(\d+)$/.exec(name) ?? [];
   if (start === undefined) return undefined;
   return {
-    startRevision: Number(start),
+    serial: Number(start),
     stateHash,
     group: Number(group),
     peersHash,
@@ -82,8 +78,8 @@ function recordNamed(name: string): RestoreRecord | undefined {
   };
 }
 
-const lastStartOf = (records: readonly RestoreRecord[]): number =>
-  records.reduce((last, { startRevision }) => Math.max(last, startRevision), 0);
+const lastSerialOf = (records: readonly RestoreRecord[]): number =>
+  records.reduce((last, { serial }) => Math.max(last, serial), 0);
 
 const hasMember = (records: readonly RestoreRecord[], members: RestoredMembers): boolean =>
   records.some(({ group, id }) => group === members.group && members.ids.includes(id));
@@ -100,7 +96,7 @@ function canJoin(
   if (ofGroup(members.group).some(({ peersHash }) => peersHash !== hashOf(members.peers))) return false;
   if (!hasMember(records, members)) return true;
   // The other members can have been restored from copies. A cluster that archives has had them.
-  if (members.group <= rootGroup && archive.highestRevision >= lastStartOf(records)) return false;
+  if (members.group <= rootGroup && archive.highestRevision >= lastSerialOf(records)) return false;
   const savedGroups = moment.file.layout?.groups.map(({ number }) => number) ?? [];
   const groups = members.group === 0 ? [0] : savedGroups;
   return groups.map(ofGroup).some((restored) => restored.length < (restored[0]?.memberCount ?? 1));
@@ -119,17 +115,14 @@ export async function planRestore(
   const stateHash = stateHashOf(moment, members);
   const records = (await readdir(archive.directory)).flatMap((name) => recordNamed(name) ?? []);
   const ofState = records.filter((record) => record.stateHash === stateHash);
-  const startingAt = (start: number): RestoreRecord[] =>
-    ofState.filter(({ startRevision }) => startRevision === start);
-  const highest = Math.max(archive.highestRevision, lastStartOf(records));
-  const plan = (kind: PlannedRestore['kind'], startRevision: number): PlannedRestore => ({
-    id: idOf(startRevision, stateHash),
-    startRevision,
+  const numbered = (number: number): RestoreRecord[] => ofState.filter(({ serial }) => serial === number);
+  const highest = Math.max(archive.highestRevision, lastSerialOf(records));
+  const plan = (kind: PlannedRestore['kind'], serial: number): PlannedRestore => ({
+    id: idOf(serial, stateHash),
     kind,
-    isRepeated: hasMember(startingAt(startRevision), members),
-    isOvertaken: highest >= startRevision + defaultRevisionBump,
+    isRepeated: hasMember(numbered(serial), members),
     async record(): Promise<void> {
-      const shared = { ...members, startRevision, stateHash, peersHash: hashOf(members.peers) };
+      const shared = { ...members, serial, stateHash, peersHash: hashOf(members.peers) };
       for (const id of members.ids) await writeFile(join(archive.directory, nameOf({ ...shared, id })), '');
     },
   });
@@ -137,11 +130,11 @@ export async function planRestore(
     const named = plan('named', Number.parseInt(requested, 10));
     return named.id === requested ? named : undefined;
   }
-  const lastStart = lastStartOf(ofState);
-  if (requested === undefined && canJoin(startingAt(lastStart), archive, moment, members))
-    return plan('joined', lastStart);
-  // Rounding gives the same revision to members that are restored at the same time, even if the archive grows.
-  const nextStart = (Math.floor(highest / defaultRevisionBump) + 2) * defaultRevisionBump;
+  const lastSerial = lastSerialOf(ofState);
+  if (requested === undefined && canJoin(numbered(lastSerial), archive, moment, members))
+    return plan('joined', lastSerial);
+  // Rounding gives the same number to members that are restored at the same time, even if the archive grows.
+  const nextSerial = (Math.floor(highest / defaultRevisionBump) + 2) * defaultRevisionBump;
   // An offset makes the cluster id new even if this copy of the archive has no record of an earlier restore.
-  return plan('new', requested === 'new' ? nextStart + randomInt(1, offsetLimit) : nextStart);
+  return plan('new', requested === 'new' ? nextSerial + randomInt(1, offsetLimit) : nextSerial);
 }

@@ -29,13 +29,13 @@ export class EtcdReader implements SnapshotReader {
   ) {}
 
   async opening(): Promise<Opening> {
-    return openingIn(await EtcdDatabase.open(this.file, false));
+    return openingIn(await EtcdDatabase.open(this.file, false), this.path);
   }
 
   async content(): Promise<SavedContent> {
     const { path, files } = this;
     const database = await EtcdDatabase.open(this.file, false);
-    const { header, administration } = await openingIn(database);
+    const { header, administration } = await openingIn(database, path);
     const { layout } = administration;
     let revision = await database.compactRevision();
     // A backup of several groups has no history.
@@ -55,22 +55,18 @@ export class EtcdReader implements SnapshotReader {
     };
   }
 
-  async load(target: LoadTarget, { hashCheck }: LoadOptions): Promise<Loaded> {
+  async load(target: LoadTarget, { skipsHashCheck }: LoadOptions): Promise<Loaded> {
     const { path, file } = this;
     try {
       const database = await EtcdDatabase.open(file, false);
-      const isOwn = await database.isOwn();
-      if (!database.bolt.hasHash && hashCheck === 'required')
-        throw new SnapshotError(
-          `${path} has no hash; add --skip-hash-check if it was copied from a data directory`,
-        );
-      if (!database.bolt.hasHash && isOwn && hashCheck === undefined)
-        throw new RangeError('its hash is missing');
-      if (database.bolt.hasHash && hashCheck !== 'skipped') await loadVerified(target, database, path);
-      else await loadDatabase(target.state, database, target.afterStep);
+      if (skipsHashCheck === true) await loadDatabase(target.state, database, target.afterStep);
+      else {
+        await requireHash(database, path);
+        await loadVerified(target, database, path);
+      }
       const { layout } = (await openingOf(ownChunks(database))).administration;
       const revision = target.state.versions?.revision ?? 0;
-      return { digest: target.state.digest(), isOwn, completeThrough: heldRevision({ revision, layout }) };
+      return { digest: target.state.digest(), completeThrough: heldRevision({ revision, layout }) };
     } catch (error) {
       const isOfSystem = error instanceof Error && 'syscall' in error;
       throw isExplained(error) || error instanceof UnsupportedSnapshot || isOfSystem
@@ -99,9 +95,18 @@ async function loadVerified(
   }
 }
 
-async function openingIn(database: EtcdDatabase): Promise<Opening> {
-  const isOwn = await database.isOwn();
-  if (isOwn && !database.bolt.hasHash) throw new RangeError('its hash is missing');
+/** @throws SnapshotError, RangeError */
+async function requireHash(database: EtcdDatabase, path: string): Promise<void> {
+  if (database.bolt.hasHash) return;
+  if (await database.isOwn()) throw new RangeError('its hash is missing');
+  throw new SnapshotError(
+    `${path} has no hash, so it was cut short or copied from a data directory. It can lack acknowledged writes, and damage would go unnoticed. ` +
+      'Start etcd and run `etcdctl snapshot save`, or accept these risks with `synod etcdutl snapshot restore --skip-hash-check`',
+  );
+}
+
+async function openingIn(database: EtcdDatabase, path: string): Promise<Opening> {
+  await requireHash(database, path);
   return openingOf(ownChunks(database));
 }
 

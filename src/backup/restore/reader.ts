@@ -21,10 +21,10 @@ export interface SnapshotReader {
 }
 
 export interface LoadOptions {
-  /** A snapshot of Synod or of etcd, or the database of a stopped member of etcd. */
+  /** A snapshot of Synod or of etcd. */
   readonly path: string;
-  /** For the hash at the end of a file of etcd. Default: it is checked if the file has one. */
-  readonly hashCheck?: 'required' | 'skipped';
+  /** Accepts a file in etcd's format whose hash is missing or wrong. */
+  readonly skipsHashCheck?: boolean;
   /** Called with the number of bytes read from the file so far, and then with those written to the directory. */
   readonly onProgress?: (bytes: number, phase: 'reading' | 'writing') => void;
 }
@@ -39,8 +39,6 @@ export interface LoadTarget {
 
 export interface Loaded {
   readonly digest: Uint8Array;
-  /** False if etcd wrote the file. */
-  readonly isOwn: boolean;
   /** The state has every write of the saved cluster through this revision. 0 for a file that is older than revisions. */
   readonly completeThrough: number;
 }

@@ -13,8 +13,9 @@ import type { StateFileOptions } from '../../replica/state-file/incoming.js';
 import { incarnation, replicaId, type Slot } from '../../replicated-log/ids.js';
 import type { Member } from '../../replicated-log/peer-registry.js';
 import { needsAccessFile } from '../../state/administration.js';
+import { clockProblem, provisionalBump } from '../../replica/clock-revision.js';
 import { isProvenCopy } from '../../state/import/steps.js';
-import { defaultRevisionBump, defaultSessionParameters, restoredRevisionLimit } from '../../state/limits.js';
+import { defaultSessionParameters, restoredRevisionLimit } from '../../state/limits.js';
 import type { KeyValueStateMachine } from '../../state/machine.js';
 import { restoredClusterId } from '../../bootstrap/cluster-id.js';
 import { checkMembers, type MemberOption } from '../../bootstrap/members.js';
@@ -35,10 +36,10 @@ export interface RestoreOptions extends LoadOptions, GroupOptions {
   /** All members of the new cluster, this one included. */
   readonly peers: readonly MemberOption[];
   readonly engine: string;
-  /** Added to the revision, the same for all members. Default: 1,024 × 10^9, and 0 for a file that etcd wrote. Only 0 keeps the history. */
+  /** Added to the revision, the same for all members. Only 0 keeps the history. Default: the first start takes the revision from the clock. */
   readonly bumpRevision?: number | undefined;
   /** Clusters that are restored with different tokens reject each other's members. */
-  readonly clusterToken?: string;
+  readonly clusterToken?: string | undefined;
   /** Accepts the snapshot of a trial, which has neither the users nor the leases of etcd. */
   readonly withoutUsersAndLeases?: boolean | undefined;
 }
@@ -48,7 +49,7 @@ type ClaimedOptions = RestoreOptions & { readonly claim: Claim };
 export interface RestoredSnapshot {
   readonly through: Slot;
   readonly keys: number;
-  /** The revision with which the new cluster begins. */
+  /** The revision of the directory. Without `bumpRevision`, the first start raises it. */
   readonly revision: number;
   /** See `Loaded.completeThrough`. */
   readonly completeThrough: number;
@@ -77,13 +78,18 @@ async function restoreWith(
   members: readonly Member[],
   scratch: StateFileOptions,
 ): Promise<RestoredSnapshot> {
-  const { state, digest, isOwn, place, completeThrough } = await loadSnapshot(options, members, scratch);
+  const { state, digest, place, completeThrough } = await loadSnapshot(options, members, scratch);
   if (state.administration.isImporting) openTrial(state, options);
-  const { clusterToken = '', bumpRevision = isOwn ? defaultRevisionBump : 0 } = options;
+  const isProvisional = options.bumpRevision === undefined;
+  const { bumpRevision = provisionalBump(revisionOf(state)) } = options;
+  // The mark is part of the state, so members that differ in it must refuse each other.
+  const clusterToken = `${options.clusterToken ?? ''}${isProvisional ? ' provisional' : ''}`;
+  if (isProvisional) checkClock(revisionOf(state));
   checkBump(bumpRevision, revisionOf(state));
   const { history } = state;
   state.beginCluster(bumpRevision);
   state.recordParent(history);
+  if (isProvisional) state.markProvisional();
   const clusterId = restoredClusterId(
     `${Buffer.from(digest).toString('hex')}${clusterToken}${options.group ?? ''}`,
     members,
@@ -120,6 +126,12 @@ export const saveRestoredAsEtcd = (
   });
 
 const revisionOf = (state: KeyValueStateMachine): number => state.versions?.revision ?? 0;
+
+/** Refuses early what the first start would refuse. @throws SnapshotError */
+export function checkClock(issuedRevision: number): void {
+  const problem = clockProblem(Date.now(), issuedRevision);
+  if (problem !== undefined) throw new SnapshotError(problem);
+}
 
 /** @throws SnapshotError */
 function checkBump(bump: number, revision: number): void {

@@ -153,7 +153,6 @@ export async function loadSelection(
   };
   return {
     digest: state.digest(),
-    isOwn: true,
     place,
     completeThrough: completeRevision(files, options.opened),
   };

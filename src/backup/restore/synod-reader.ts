@@ -61,7 +61,7 @@ export class SynodReader implements SnapshotReader {
     await incoming.install();
     const { layout } = state.administration;
     const revision = state.versions?.revision ?? 0;
-    return { digest, isOwn: true, completeThrough: heldRevision({ revision, layout }) };
+    return { digest, completeThrough: heldRevision({ revision, layout }) };
   }
 }
 

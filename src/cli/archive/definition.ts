@@ -1,5 +1,6 @@
 import { Argument, Option } from 'commander';
 import type { Target } from '../../backup/archive/archive.js';
+import { durationMsOf } from '../../runtime/duration.js';
 import {
   clientOptions,
   connectionOptions,
@@ -52,6 +53,11 @@ export const backupDefinition = (): CommandGroup => ({
         ...connectionOptions(60_000),
         logLevelOption('warn'),
         historyOption(),
+        valueOption(
+          '--max-age <duration>',
+          'how old the latest moment may be if the cluster has later writes; by default 0 with an archive, and 2h without',
+          (text) => durationMsOf(text),
+        ),
         valueOption(
           '--scratch-dir <directory>',
           'where to restore; by default the directory for temporary files',

@@ -1,6 +1,7 @@
 import { basename } from 'node:path';
 import { printable } from '../../runtime/printable.js';
 import type { Archive } from '../../backup/archive/archive.js';
+import { cutEnds } from '../../backup/archive/ends.js';
 import { exitCodes, type ExitCode } from '../errors.js';
 import { alignColumns, joinLines } from '../layout.js';
 import { printResult, type Terminal } from '../terminal.js';
@@ -46,7 +47,9 @@ export async function listCommand(
       });
   }
   terminal.progress('');
-  const [spans, { problems, histories }] = [await archive.spans(), archive];
+  const spans = await archive.spans();
+  const { histories } = archive;
+  const problems = [...archive.problems, ...(await cutEnds(archive.segments))];
   const spanRows = spans.flatMap(({ clusterId, historyId, fromRevision, toRevision, periods }) =>
     (periods.length > 0 ? periods : [undefined]).map((period, index) => {
       // A time that is copied from here must be within its period.

@@ -15,6 +15,10 @@ const verdicts = {
   restorable: [exitCodes.done, 'the restore works; add --endpoints to compare it with the cluster'],
   different: [exitCodes.violated, 'the restore differs from the cluster at that revision'],
   'other-history': [exitCodes.violated, "the restore works, but it is not of the cluster's history"],
+  behind: [
+    exitCodes.violated,
+    'the restore works, but lacks recent writes; see `synod status`, or allow an older moment with --max-age',
+  ],
   compacted: [
     exitCodes.noVerdict,
     'the restore works, but cannot be compared, because the cluster has compacted that revision',
@@ -28,6 +32,8 @@ export interface Verification extends Comparison {
   readonly verdict: Verdict;
   readonly historyId: string;
   readonly latest: LatestState;
+  /** When the command began; null without a cluster. */
+  readonly clusterRevision: number | null;
   readonly keys: number;
   readonly restoreMs: number;
   readonly problems: readonly string[];
@@ -39,7 +45,7 @@ export function printVerification(
   terminal: Terminal,
 ): ExitCode {
   const { file, timeMs, moment } = latest;
-  const { differences, differentKeys } = result;
+  const { differences, differentKeys, clusterRevision } = result;
   const [exitCode, conclusion] = verdicts[result.verdict];
   const warnings = moment ? uncertaintyWarnings(moment) : [];
   const time =
@@ -49,7 +55,10 @@ export function printVerification(
   const lines = [
     ...alignColumns([
       ['history', printable(result.historyId)],
-      ['revision', `${file.revision}`],
+      [
+        'revision',
+        `${file.revision}${file.revision < (clusterRevision ?? 0) ? `, while the cluster is at ${clusterRevision}` : ''}`,
+      ],
       ['time', time],
       ['keys', `${result.keys}`],
       ['restored in', formatLongDuration(result.restoreMs)],

@@ -57,7 +57,7 @@ export async function restoreCommand(
     id: ownMember(settings, peers).id,
     engine: defaultEngine,
     clusterToken: clusterTokenOf(settings),
-    hashCheck: settings.isOn('skip-hash-check') ? 'skipped' : 'required',
+    skipsHashCheck: settings.isOn('skip-hash-check'),
   };
   const restored = await withProgress({}, terminal, (show) =>
     restoreSnapshot({

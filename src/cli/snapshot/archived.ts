@@ -3,17 +3,20 @@ import { join } from 'node:path';
 import { makeDirectories } from '../../nodejs/directory.js';
 import type { EngineName } from '../../replica/engine/engine.js';
 import { describeSystemError } from '../../runtime/errors.js';
+import { revisionAt } from '../../replica/clock-revision.js';
 import type { Archive, Moment, Target } from '../../backup/archive/archive.js';
+import { doubtsOfLatest } from '../../backup/archive/ends.js';
 import { LatestStates } from '../../backup/archive/latest.js';
 import { planRestore, type PlannedRestore, type RestoredMembers } from '../../backup/archive/restores.js';
 import type { GapEnd } from '../../backup/archive/users-at.js';
 import type { MemberOption } from '../../bootstrap/members.js';
-import { saveRestoredAsEtcd } from '../../backup/restore/restore.js';
+import { checkClock, saveRestoredAsEtcd } from '../../backup/restore/restore.js';
 import { chooseHistory } from '../archive/live-history.js';
 import { findMoment, momentText, openArchive } from '../archive/moment.js';
 import { formatTime } from '../archive/time.js';
 import { uncertaintyWarnings, usersGapText } from '../archive/uncertainty.js';
 import { storageFailure, wrongUsage, type ExitCode } from '../errors.js';
+import { shellWord } from '../format.js';
 import type { Terminal } from '../terminal.js';
 import { fileFailure, printFields, saveFile } from './commands.js';
 
@@ -45,13 +48,16 @@ export interface ArchivedRestore extends PlannedRestore {
   /** The same on every machine and at any time, unlike `latest`. */
   readonly target: Target;
   readonly moment: Moment;
-  readonly bumpRevision: number;
   readonly warnings: readonly string[];
 }
 
 /** @throws CommandFailure if the operator has to choose the users */
-function checkUsers({ uncertainty: { users }, revision }: Moment): void {
-  if (users?.needsChoice !== true) return;
+function checkUsers({ uncertainty: { users }, revision }: Moment, choice: GapEnd | undefined): void {
+  if (users === undefined) return;
+  const { earlier, later } = users.wasEnabled;
+  if (choice === undefined && later !== undefined && (earlier || later))
+    throw wrongUsage(`${usersGapText(users, revision)}. Choose with --users earlier or --users later`);
+  if (!users.needsChoice) return;
   const choices =
     users.wasEnabled.later === undefined ? '--users earlier' : '--users earlier or --users later';
   throw wrongUsage(
@@ -66,35 +72,16 @@ const planText = ({ kind, id }: PlannedRestore): string =>
     named: `joining the restore ${id}, which --restore-id names`,
   })[kind];
 
-function planWarnings({ isRepeated, isOvertaken }: PlannedRestore): string[] {
-  const warnings: string[] = [];
-  if (isRepeated)
-    warnings.push(
-      'this member was already restored with this id. Discard the earlier result; if that has been started, restore all members again, the first with --restore-id new',
-    );
-  if (isOvertaken)
-    warnings.push(
-      'a later restore has higher revisions; if clients have used its cluster, begin again with --restore-id new',
-    );
-  return warnings;
-}
+const repetitionWarning =
+  'this member was already restored with this id. Discard the earlier result; if that has been started, restore all members again, the first with --restore-id new';
 
 function requestedTarget({ at, atRevision }: ArchiveFlags): Target | 'latest' | undefined {
   if (at === undefined) return atRevision === undefined ? undefined : { revision: atRevision };
   return at === 'latest' ? at : { timeMs: at };
 }
 
-/** Users and leases change without a revision, so no gap is known to be harmless. The last ones are the most likely to matter. */
-function damageWarnings({ problems, revisionProblems }: Archive): string[] {
-  const backupProblems = problems.slice(revisionProblems.length);
-  const shown = [...revisionProblems.slice(-3), ...backupProblems.slice(-3)];
-  const warnings = shown.map(
-    (problem) => `the directory has damage, which can hide later moments: ${problem}`,
-  );
-  if (problems.length > shown.length)
-    warnings.push(`the directory has at least ${problems.length} problems; \`synod backup list\` shows all`);
-  return warnings;
-}
+const targetFlag = (target: Target): string =>
+  'timeMs' in target ? `--at ${shellWord(formatTime(target.timeMs))}` : `--at-revision ${target.revision}`;
 
 /** Finds the state that `synod backup verify` rehearses. @throws CommandFailure unless that is the end of the archive */
 async function latestTarget(
@@ -111,12 +98,21 @@ async function latestTarget(
     throw storageFailure(
       [`${directory} has nothing that can be restored`, ...problems.slice(0, 3)].join('; '),
     );
+  const doubts = await doubtsOfLatest(archive, history, latest);
+  const isOfSeveral = states.histories.length > 1;
+  const remedy =
+    latest.moment === undefined
+      ? 'restore that file, without --at'
+      : `replace --at latest by ${targetFlag(latest.moment.target)}${isOfSeveral ? ` --history ${history.id}` : ''}`;
+  if (doubts.length > 0) {
+    const source = latest.moment === undefined ? `the backup ${latest.file.path}` : 'the intact part';
+    throw storageFailure(
+      `${directory} may lack its latest moment: ${doubts.slice(0, 3).join('; ')}. Use another copy, or accept ${source}, which ends at revision ${latest.file.revision}: ${remedy}`,
+    );
+  }
   if (latest.moment === undefined)
     throw wrongUsage(
-      [
-        `the latest state is in the backup ${latest.file.path}, which no archive continues; restore that file, without --at`,
-        ...damageWarnings(archive),
-      ].join('; '),
+      `the latest state is in the backup ${latest.file.path}, which no archive continues; ${remedy}`,
     );
   return { target: latest.moment.target, history: history.id };
 }
@@ -145,7 +141,8 @@ export async function archivedRestore(
       ? await latestTarget(archive, flags.history)
       : { target: requested, history: flags.history };
   const moment = await findMoment(archive, target, { users: flags.users, history, offersLatest: true });
-  checkUsers(moment);
+  checkUsers(moment, flags.users);
+  if (flags.bumpRevision === undefined) checkClock(archive.highestRevision);
   const planned = await planRestore(archive, moment, members, flags.restoreId);
   if (planned === undefined)
     throw wrongUsage(
@@ -156,25 +153,19 @@ export async function archivedRestore(
       .record()
       .catch((error: unknown) =>
         terminal.note(
-          `warning: ${path} cannot record this restore (${describeSystemError(error)}), so a later one from it can get the same cluster id and revisions`,
+          `warning: ${path} cannot record this restore (${describeSystemError(error)}), so a later one from it can get the same cluster id`,
         ),
       );
-  const warnings = [...uncertaintyWarnings(moment), ...planWarnings(planned)];
-  if (requested === 'latest') warnings.push(...damageWarnings(archive));
+  const warnings = uncertaintyWarnings(moment);
+  if (planned.isRepeated) warnings.push(repetitionWarning);
+  if (requested === 'latest' && archive.problems.length > 0)
+    warnings.push('the directory has damage that does not affect this moment; `synod backup list` shows it');
   if (!flags.json) {
     terminal.note(`restoring ${momentText(moment)}`);
     terminal.note(planText(planned));
   }
   for (const warning of warnings) terminal.note(`warning: ${warning}`);
-  // A restored store is one revision beyond its keys.
-  return {
-    ...planned,
-    record,
-    target,
-    moment,
-    warnings,
-    bumpRevision: planned.startRevision - moment.revision - 1,
-  };
+  return { ...planned, record, target, moment, warnings };
 }
 
 export const archivedFields = ({
@@ -199,12 +190,15 @@ export async function restoreForEtcd(
   await makeDirectories(flags.dataDir).catch((error: unknown) => {
     throw fileFailure(error, file);
   });
+  // A restored store is one revision beyond its keys. All members of etcd get this one file, so it can have the revision of the clock.
+  const savedRevision = restore.moment.revision + 1;
+  const { bumpRevision = revisionAt(Date.now()) - savedRevision } = flags;
   const { keys, bytes } = await saveFile(file, flags, terminal, (output) =>
-    saveRestoredAsEtcd(restore.moment.file, restore.bumpRevision, output),
+    saveRestoredAsEtcd(restore.moment.file, bumpRevision, output),
   );
   await restore.record();
   const exitCode = printFields(
-    { file, keys, bytes, revision: restore.startRevision, ...archivedFields(restore) },
+    { file, keys, bytes, revision: savedRevision + bumpRevision, ...archivedFields(restore) },
     flags,
     terminal,
     { warnings: restore.warnings },

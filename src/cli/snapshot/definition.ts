@@ -1,6 +1,6 @@
 import { Argument, Option } from 'commander';
 import type { EngineName } from '../../replica/engine/engine.js';
-import { defaultEngine, defaultRevisionBump } from '../../bootstrap/defaults.js';
+import { defaultEngine } from '../../bootstrap/defaults.js';
 import { errorMessage } from '../../runtime/errors.js';
 import { historyOption, parseRevision } from '../archive/definition.js';
 import { parseTime } from '../archive/time.js';
@@ -48,8 +48,6 @@ function parseMoment(text: string): number | 'latest' {
   }
 }
 
-const notWithArchive = ['bumpRevision', 'newer'];
-
 export const snapshotDefinition = (): CommandGroup => ({
   name: 'snapshot',
   description: 'save or restore a snapshot of the cluster',
@@ -92,19 +90,19 @@ export const snapshotDefinition = (): CommandGroup => ({
           .argParser(withUsageError(parseEngine)),
         valueOption(
           '--bump-revision <count>',
-          'add this to the revision and compact the history; 0 keeps both, and is the default for a file that etcd wrote',
+          'add this to the revision, instead of taking the first one from the clock; 0 also keeps the history',
           integer(0, 1e14),
-        ).default(undefined, String(defaultRevisionBump)),
+        ),
         valueOption(
           '--at <time>',
           'for a backup directory: latest, or a time such as "2026-12-30 14:05" or "10m ago"',
           parseMoment,
-        ).conflicts(notWithArchive),
+        ).conflicts('newer'),
         valueOption(
           '--at-revision <revision>',
           'for a backup directory: a revision',
           parseRevision,
-        ).conflicts(['at', ...notWithArchive]),
+        ).conflicts(['at', 'newer']),
         historyOption(),
         new Option('--users <end>', 'if the archive has a gap in the users: take those of this end').choices([
           'earlier',

@@ -15,6 +15,7 @@ function sharedCommand(
     history: moment.history.id,
     users: moment.uncertainty.users?.taken,
     'restore-id': id,
+    'bump-revision': flags.bumpRevision,
     engine: flags.engine === defaultEngine ? undefined : flags.engine,
     'data-dir': flags.dataDir,
   };
@@ -53,7 +54,7 @@ export function completionNotes(directory: string, flags: RestoreFlags, restore:
     );
   if (notes.length > 0)
     notes.push(
-      'warning: this --restore-id serves one cluster only. A second cluster with it would repeat the cluster id and the revisions; begin that with --restore-id new',
+      'warning: this --restore-id serves one cluster only. A second cluster with it would repeat the cluster id; begin that with --restore-id new',
     );
   return notes;
 }

@@ -4,6 +4,7 @@ import { obstaclesIn, restoreInto, type Claim } from '../../backup/restore/targe
 import { checkInterruption, Interruption, isDiskFull } from '../../runtime/errors.js';
 import { peerAddressOf } from '../../server/addresses.js';
 import { restoreSnapshot, type RestoredSnapshot } from '../../backup/restore/restore.js';
+import { SnapshotError } from '../../backup/restore/errors.js';
 import { savedGroups } from '../../backup/restore/selection.js';
 import { foundersAdvice } from '../../server/founders.js';
 import { OptionsError, type MemberOption } from '../../bootstrap/members.js';
@@ -56,7 +57,9 @@ export async function restoreCommand(
       whenAborted(terminal.interrupted).then(() => Promise.reject(new Interruption())),
     ]);
   if (target === undefined) {
-    const moment = await findMoment();
+    const moment = await findMoment().catch((error: unknown) => {
+      throw error instanceof SnapshotError ? fileFailure(error, file) : error;
+    });
     if (moment === undefined)
       throw wrongUsage('--format etcd needs a backup directory, and --at or --at-revision');
     return restoreForEtcd(moment, flags, terminal);
@@ -153,7 +156,8 @@ async function restoreAll(
       id,
       peers,
       engine,
-      bumpRevision: archived?.bumpRevision ?? bumpRevision,
+      bumpRevision,
+      clusterToken: archived?.id,
       opened: archived?.moment.file,
       group,
       newerPaths: newer,
@@ -209,7 +213,7 @@ function targetOf({ dataDir, id, peers, replicas, port, at, atRevision }: Restor
     directories: [{ id, directory: dataDir }],
     layout: undefined,
     next: ({ clusterId, needsAccessFile }) =>
-      `${(at ?? atRevision) === undefined ? 'restore the other replicas from the same file and with the same --bump-revision; ' : ''}start this one without --join, and with the flags below in place of its old ones. ` +
+      `${(at ?? atRevision) === undefined ? 'restore the other replicas from the same file, and with the same --bump-revision if any; ' : ''}start this one without --join, and with the flags below in place of its old ones. ` +
       'They are not complete: keep all its other settings, such as those of TLS, client addresses and backups:\n' +
       `  ${ownCommand()} serve --id ${id} --peers ${list} --cluster-id ${clusterId} --data-dir ${dataDir}${accessFlag(needsAccessFile)}`,
   };

@@ -27,6 +27,7 @@ import {
 } from './call-errors.js';
 import { LeaderWait, leaderWaitLimitMs } from './leader-wait.js';
 import { LeaseRenewals } from '../leases/renewals.js';
+import type { FirstRevision } from '../first-revision.js';
 import type { Origin } from './origin.js';
 import { costOfWrite, keyCost, type CostedState } from '../queue/cost.js';
 import type { Lane, Place } from '../queue/lane.js';
@@ -60,6 +61,8 @@ export interface KeyValueFrontendOptions extends RequestQueueOptions {
   readonly isWithdrawn?: () => boolean;
   /** Why the group of this replica is no part of its cluster. Default: it always is. */
   readonly absence?: () => string | undefined;
+  /** Requests wait for it while it is pending. */
+  readonly firstRevision?: Pick<FirstRevision, 'isPending' | 'propose'>;
   /** This replica's cluster; undefined while it belongs to none. */
   readonly clusterId: () => string | undefined;
   readonly random: Random;
@@ -219,6 +222,8 @@ export class KeyValueFrontend implements Frontend {
         for (const rate of charges)
           charged.push(rate.lane.tryStart(origin, rate.cost) ?? (await waitForRate(rate, origin, bytes)));
         place = lane.tryStart(origin, cost) ?? (await lane.wait(origin, cost, bytes));
+        if (this.#options.firstRevision?.isPending === true)
+          await this.#options.firstRevision.propose(origin.signal);
         while (response === undefined) response = respond(await run());
         return response;
       } catch (error) {

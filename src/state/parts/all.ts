@@ -1,4 +1,5 @@
 import type { Command } from '../operation.js';
+import { firstRevisionPart } from './first-revision.js';
 import { importPart } from './import.js';
 import { keysPart } from './keys.js';
 import { limitsPart } from './limits.js';
@@ -20,6 +21,7 @@ const parts = [
   importPart,
   shardsPart,
   versionPart,
+  firstRevisionPart,
 ];
 
 const rules: Rules<keyof Commands> = {
@@ -32,6 +34,7 @@ const rules: Rules<keyof Commands> = {
   ...importPart.rules,
   ...shardsPart.rules,
   ...versionPart.rules,
+  ...firstRevisionPart.rules,
 };
 
 export const ruleOf = <Kind extends keyof Commands>(kind: Kind): Rule<Commands[Kind]> => rules[kind];

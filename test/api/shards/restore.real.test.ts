@@ -67,6 +67,23 @@ async function filled(groups: Groups, client: EtcdClient) {
 }
 
 describe('a restore of several groups', () => {
+  it('issues no revision again in any group if the same file is restored twice', () =>
+    withGroups(async (groups, at) => {
+      const { backup } = await filled(groups, at(1));
+      let highest = 0;
+      for (let restores = 0; restores < 2; restores += 1) {
+        const [one] = await restoredCluster(groups, backup);
+        const revisions = [];
+        for (const key of ['plain', 't/a/1', 't/b/1']) {
+          const atEarlier = range(key, '', { revision: BigInt(highest) });
+          if (highest > 0) expect(await failure(one!.client.range(atEarlier))).to.include('compacted');
+          revisions.push(Number((await one!.client.put(put(key, 'new'))).header!.revision));
+        }
+        expect(Math.min(...revisions)).to.be.above(highest);
+        highest = Math.max(...revisions);
+      }
+    }));
+
   it('keeps the map, the rules and the leases of a scheduled backup, and joins only the groups of the same restore', async () => {
     const directory = await temporaryDirectory();
     await withGroups(

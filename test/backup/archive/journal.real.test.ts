@@ -132,6 +132,20 @@ describe('the users and leases of an archived revision', () => {
     expect(chosen.stderr).to.include('has the earlier users');
   });
 
+  it('need a flag if a role was deleted in a gap, because either end can be the wrong one', async () => {
+    driven.change('enable');
+    driven.change('add-role', { role: 'needed' });
+    await archiveFrame();
+    const words = [directory.path, '--at-revision', `${write()}`];
+    driven.change('delete-role', { role: 'needed' });
+    startJournal();
+    await archiveFrame();
+    const refused = await restore(directory.path, ...words);
+    expect(refused.exitCode).to.equal(exitCodes.usage);
+    expect(refused.stderr).to.include('--users earlier or --users later');
+    expect((await restore(directory.path, ...words, '--users', 'earlier')).exitCode).to.equal(0);
+  });
+
   it('have a long TTL only where a gap hides it, and are exact again after the gap', async () => {
     grant('1', 60);
     write('1');

@@ -53,7 +53,7 @@ describe('an archive of revisions', () => {
   });
   afterEach(() => directory.remove());
 
-  it('restores the keys, leases and roles of a second, each time above all earlier revisions', () =>
+  it('restores the keys, leases and roles of a second, each time as another cluster', () =>
     Groups.with({ groups: 1, optionsOf: () => archiving() }, async (groups) => {
       const client = etcdAt(groups)(1);
       await archivedThrough(archive, 1);
@@ -80,7 +80,7 @@ describe('an archive of revisions', () => {
       expect(await stateOf(first)).to.deep.equal([content, 1, ['kept']]);
       const second = await restore(directory.path, archive, '--at', iso(laterMs));
       expect(await stateOf(second)).to.deep.equal([[], 0, []]);
-      expect(Number(second.field('revision'))).to.be.above(Number(first.field('revision')) + 1e12);
+      expect(second.field('clusterId')).not.to.equal(first.field('clusterId'));
 
       const member = async (id: number, name: string) => {
         const place = [
@@ -153,7 +153,7 @@ describe('an archive of revisions', () => {
       expect(stderr).to.match(/^ {2}synod snapshot restore \S+ --at '\d{4}-.* --id 2 /m);
     }));
 
-  it('warns that a gap can hide the latest moment, also if no revision follows it', () =>
+  it('refuses the latest moment if a gap can hide it, also if no revision follows it', () =>
     Groups.with({ groups: 1, optionsOf: () => archiving() }, async (groups) => {
       await archivedThrough(archive, 1);
       for (let starts = 0; starts < 2; starts += 1) {
@@ -164,8 +164,9 @@ describe('an archive of revisions', () => {
       }
       await groups.stop(1);
       rmSync(join(archive, files('.revisions').sort().at(-2)!));
-      const { stderr } = await restore(directory.path, archive, '--at', 'latest');
-      expect(stderr).to.match(/can hide later moments: records at revision 1 are missing/);
+      const { exitCode, stderr } = await restore(directory.path, archive, '--at', 'latest');
+      expect(exitCode).to.equal(exitCodes.storage);
+      expect(stderr).to.match(/may lack its latest moment: .* files before it are damaged or missing/);
 
       for (const year of [2001, 2002, 2003, 2004])
         writeFileSync(
@@ -175,8 +176,7 @@ describe('an archive of revisions', () => {
       for (const replica of [3, 4, 5])
         writeFileSync(join(archive, `synod-other-${replica}-2001-01-01T000000.000Z.db`), 'damaged');
       const crowded = await restore(join(directory.path, 'again'), archive, '--at', 'latest');
-      expect(crowded.stderr).to.include('records at revision 1 are missing');
-      expect(crowded.stderr).to.include('has at least 8 problems; `synod backup list` shows all');
+      expect(crowded.stderr, 'the files of another cluster do not count').to.equal(stderr);
     }));
 
   it('does not take the end of the archive for the latest moment if a backup is newer', () => {
@@ -194,7 +194,6 @@ describe('an archive of revisions', () => {
       await groups.stop(1);
       writeFileSync(join(archive, 'synod-other-2-2001-01-01T000000.000Z.revisions'), 'damaged'.repeat(10));
       const { exitCode, stderr } = await restore(directory.path, archive, '--at', 'latest');
-      expect(stderr).to.match(/can hide later moments: synod-other-2-2001/);
       expect(exitCode).to.equal(exitCodes.usage);
       expect(stderr).to.match(/the latest state is in the backup \S+\.db, .*; restore that file/);
     });

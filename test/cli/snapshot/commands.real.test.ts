@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { cpSync } from 'node:fs';
 import { mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -6,6 +7,7 @@ import { SnapshotServiceService as definition } from '../../../gen/synod/snapsho
 import { SnapshotError } from '../../../src/backup/restore/errors.js';
 import { restoreSnapshot } from '../../../src/backup/restore/restore.js';
 import { startReplica } from '../../../src/server/start-replica.js';
+import { EtcdClient, put } from '../../api/etcd/etcd-client.js';
 import { freePorts } from '../../support/free-ports.js';
 import { startLocalCluster, type LocalCluster } from '../../support/local-cluster.js';
 import { rejection } from '../../support/rejection.js';
@@ -184,6 +186,31 @@ describe('synod snapshot', () => {
       });
     }
 
+    it('has the last acknowledged write of a single replica that was killed', async () => {
+      const [data, killed] = [inDirectory('data'), inDirectory('killed')];
+      const running = await startLocalCluster(1, { dataDirectory: data });
+      const client = new EtcdClient(running.endpoints[0]!);
+      await client.put(put('last', ''));
+      cpSync(data, killed, { recursive: true, filter: (path) => !path.endsWith('/lock') });
+      client.close();
+      await running.close();
+      expect((await saveDirectory(inDirectory('backup'), killed)).stdout).to.match(/^keys +1$/m);
+    });
+
+    it('fails after damage to the log, and names the command that takes what is left', async () => {
+      const [data, file] = [inDirectory('data'), inDirectory('backup')];
+      const stopped = await startLocalCluster(1, { dataDirectory: data });
+      for (const key of ['first', 'damaged', 'third', 'fourth'])
+        await runCommandLine(['put', key, 'value', '--endpoints', stopped.endpoints.join()]);
+      await stopped.close();
+      for (const name of (await readdir(data)).filter((each) => each.endsWith('.segment'))) {
+        const text = await readFile(join(data, name), 'latin1');
+        await writeFile(join(data, name), text.replace('damaged', 'eamaged'), 'latin1');
+      }
+      await expectFailure(saveDirectory(file, data), failed(74, /is damaged.*`synod member salvage/));
+      expect(await readdir(directory)).to.deep.equal(['data']);
+    });
+
     it('rejects directories that are missing, empty or not those of a replica', async () => {
       const file = inDirectory('backup');
       await expectFailure(saveDirectory(file, inDirectory('gone')), failed(64, /gone: no such directory$/m));
@@ -289,10 +316,10 @@ describe('synod snapshot', () => {
         return JSON.parse(stdout) as { clusterId: string };
       };
       const first = await restored('1');
-      expect(await restored('2', '--bump-revision', '1024000000000')).to.deep.equal(first);
+      expect(await restored('2')).to.deep.equal(first);
       const others = [
         await restored('2', '--bump-revision', '0'),
-        await restored('2', '--bump-revision', '7'),
+        await restored('2', '--bump-revision', '1024000000000'),
       ];
       expect(new Set([first, ...others].map(({ clusterId }) => clusterId)).size).to.equal(3);
     });

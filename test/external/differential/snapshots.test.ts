@@ -49,7 +49,7 @@ describe('snapshots pass between etcd and Synod', () => {
   afterEach(stopProcesses);
   after(() => directory.remove());
 
-  it('there and back, with history, leases and users; only a backup of Synod is bumped by default', async () => {
+  it('there and back, with history, leases and users; `synod snapshot restore` bumps the files of both', async () => {
     const synod = await start('synod', original.file);
     expect(await contentOf(synod.address)).to.deep.equal(original.content);
     await (
@@ -63,7 +63,7 @@ describe('snapshots pass between etcd and Synod', () => {
     await asRoot(KVService.compact, { revision: 42n, physical: true });
     expect(await Promise.all([backup, await save(etcd.address)].map(restoredRevision))).to.deep.equal([
       1024e9 + 41,
-      42,
+      1024e9 + 42,
     ]);
     for (const [file, format] of [
       [original.file, 'json'],
@@ -72,6 +72,21 @@ describe('snapshots pass between etcd and Synod', () => {
       const status = (product: Product) =>
         runProgram([...programOf(product, 'etcdutl'), '-w', format, 'snapshot', 'status', file]);
       expect(await status('synod')).to.equal(await status('etcd'));
+    }
+  });
+
+  it('but only etcdutl takes the database of a member, which has no hash', async () => {
+    for (const flags of [[], ['--newer', original.file]]) {
+      const place = ['--data-dir', newPath(), '--replicas', '1'];
+      const { exit, stderr } = await runCommand([
+        'snapshot',
+        'restore',
+        original.database,
+        ...place,
+        ...flags,
+      ]);
+      expect(exit).to.equal(74);
+      expect(stderr).to.include('`synod etcdutl snapshot restore --skip-hash-check`');
     }
   });
 

@@ -83,7 +83,7 @@ describe("etcd's runbooks", () => {
     await cluster.start([last]);
     const forced = await header();
     expect(forced.clusterId).not.to.equal(before.clusterId);
-    expect(Number(forced.revision - before.revision)).to.equal(defaultRevisionBump);
+    expect(Number(forced.revision - before.revision)).to.be.above(defaultRevisionBump);
     expect((await etcdctl(address, 'member list')).trim().split('\n')).to.have.length(1);
 
     for (const index of [0, 1]) {

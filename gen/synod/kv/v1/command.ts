@@ -62,6 +62,9 @@ export interface Command {
     /** The following exist from state version 15 on. */
     { $case: "changeQuota"; value: QuotaChange }
     | { $case: "countPrefix"; value: CountPrefixOperation }
+    | //
+    /** From state version 18 on. */
+    { $case: "firstRevision"; value: FirstRevisionOperation }
     | undefined;
   /**
    * Id with which a client without a session identifies a write, so that retries do
@@ -107,6 +110,14 @@ export interface CloseSessionOperation {
  */
 export interface RaiseVersionOperation {
   stateVersion: number;
+}
+
+/**
+ * FirstRevisionOperation raises a restored cluster to this revision, and compacts all
+ * earlier ones. It has no effect unless the state is provisional.
+ */
+export interface FirstRevisionOperation {
+  revision: number;
 }
 
 /** KeyRange is a range of keys, which are bytes. */
@@ -393,6 +404,9 @@ export const Command: MessageFns<Command> = {
       case "countPrefix":
         CountPrefixOperation.encode(message.kind.value, writer.uint32(242).fork()).join();
         break;
+      case "firstRevision":
+        FirstRevisionOperation.encode(message.kind.value, writer.uint32(250).fork()).join();
+        break;
     }
     if (message.requestId !== "") {
       writer.uint32(122).string(message.requestId);
@@ -638,6 +652,14 @@ export const Command: MessageFns<Command> = {
             message.kind = { $case: "countPrefix", value: CountPrefixOperation.decode(reader, reader.uint32()) };
             continue;
           }
+          case 31: {
+            if (tag !== 250) {
+              break;
+            }
+
+            message.kind = { $case: "firstRevision", value: FirstRevisionOperation.decode(reader, reader.uint32()) };
+            continue;
+          }
           case 15: {
             if (tag !== 122) {
               break;
@@ -820,6 +842,52 @@ export const RaiseVersionOperation: MessageFns<RaiseVersionOperation> = {
             }
 
             message.stateVersion = longToNumber(reader.uint64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseFirstRevisionOperation(): FirstRevisionOperation {
+  return { revision: 0 };
+}
+
+export const FirstRevisionOperation: MessageFns<FirstRevisionOperation> = {
+  encode(message: FirstRevisionOperation, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.revision !== 0) {
+      writer.uint32(8).uint64(message.revision);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): FirstRevisionOperation {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseFirstRevisionOperation();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.revision = longToNumber(reader.uint64());
             continue;
           }
         }

@@ -193,7 +193,11 @@ export interface DataOrigin {
   lastRenewal: number;
   authChanges: number;
   /** Of a cluster that was restored as a group: the cluster id of its vacancy in the restored map. */
-  vacancy?: string | undefined;
+  vacancy?:
+    | string
+    | undefined;
+  /** Present until the members have agreed on their first revision. From state version 18 on. */
+  isProvisional?: boolean | undefined;
 }
 
 export interface Move {
@@ -1521,7 +1525,15 @@ export const Reclaim: MessageFns<Reclaim> = {
 };
 
 function createBaseDataOrigin(): DataOrigin {
-  return { clusterId: "", group: undefined, revision: 0, lastRenewal: 0, authChanges: 0, vacancy: undefined };
+  return {
+    clusterId: "",
+    group: undefined,
+    revision: 0,
+    lastRenewal: 0,
+    authChanges: 0,
+    vacancy: undefined,
+    isProvisional: undefined,
+  };
 }
 
 export const DataOrigin: MessageFns<DataOrigin> = {
@@ -1543,6 +1555,9 @@ export const DataOrigin: MessageFns<DataOrigin> = {
     }
     if (message.vacancy !== undefined) {
       writer.uint32(50).string(message.vacancy);
+    }
+    if (message.isProvisional !== undefined) {
+      writer.uint32(56).bool(message.isProvisional);
     }
     return writer;
   },
@@ -1606,6 +1621,14 @@ export const DataOrigin: MessageFns<DataOrigin> = {
             }
 
             message.vacancy = reader.string();
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.isProvisional = reader.bool();
             continue;
           }
         }

@@ -1,0 +1,61 @@
+/**
+ * The members of a restored cluster are restored one by one, and must begin with equal states. So the restore cannot read the clock for
+ * them. It marks the state as provisional, and the members agree on their first revision through the log; see clock-revision.ts.
+ * No request runs before that.
+ */
+
+import type { ReplicatedLog } from '../replicated-log/replicated-log.js';
+import type { CancelSignal } from '../runtime/cancellation.js';
+import { isProvisional } from '../state/administration.js';
+import { encodeCommand } from '../state/codec/command.js';
+import type { KeyValueStateMachine } from '../state/machine.js';
+import { clockProblem, revisionAt } from './clock-revision.js';
+import type { ReplicaSettings } from './replica-options.js';
+import { outsideCluster } from './requests/call-errors.js';
+
+const retryMs = 20;
+
+export class FirstRevision {
+  constructor(
+    private readonly state: Pick<KeyValueStateMachine, 'administration'>,
+    private readonly log: Pick<ReplicatedLog<unknown>, 'propose'>,
+    private readonly settings: Pick<ReplicaSettings, 'clock' | 'logger' | 'unixTimeMs'>,
+  ) {}
+
+  get isPending(): boolean {
+    return isProvisional(this.state.administration);
+  }
+
+  /** Why this replica cannot propose the revision that is pending; empty if it can, or if none is. */
+  get trouble(): string {
+    return this.isPending ? (this.#problemAt(this.#timeMs) ?? '') : '';
+  }
+
+  /** Resolves when the revision is agreed. Only the first of several proposals has an effect. @throws CallError, LogError */
+  async propose(signal: CancelSignal): Promise<void> {
+    const timeMs = this.#timeMs;
+    const problem = this.#problemAt(timeMs);
+    if (problem !== undefined) throw outsideCluster(problem);
+    await this.log.propose(encodeCommand({ kind: 'first-revision', revision: revisionAt(timeMs) }), signal);
+  }
+
+  /** Proposes until the revision is agreed, so that the cluster becomes ready without a request. */
+  async run(canPropose: () => boolean, closing: CancelSignal): Promise<void> {
+    const { clock, logger } = this.settings;
+    const { trouble } = this;
+    if (trouble !== '') logger.error('clock-refused', trouble);
+    while (!closing.aborted && this.isPending) {
+      // Only a leader proposes in some engines.
+      if (canPropose()) await this.propose(closing).catch(() => undefined);
+      await clock.sleep(retryMs, closing);
+    }
+  }
+
+  get #timeMs(): number {
+    return this.settings.unixTimeMs?.() ?? 0;
+  }
+
+  #problemAt(timeMs: number): string | undefined {
+    return clockProblem(timeMs, this.state.administration.origin?.revision ?? 0);
+  }
+}
