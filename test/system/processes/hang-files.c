@@ -42,6 +42,9 @@ static bool hangs(const char *kind, int fd, const char *path) {
 }
 
 static void block(const char *kind, int fd, const char *path) {
+  if (!hangs(kind, fd, path ? path : "")) return;
+  // A test can wait for this line, so that it cannot pass without a hang.
+  fputs("a call is blocked\n", stderr);
   while (hangs(kind, fd, path ? path : "")) usleep(50'000);
 }
 
