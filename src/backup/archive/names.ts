@@ -27,7 +27,7 @@ export const ownerOf = (clusterId: string, replica: number): string =>
   `synod-${encodeURIComponent(clusterId)}-${replica}-`;
 
 export const isOfCluster = ({ owner }: Pick<NamedFile, 'owner'>, clusterId: string): boolean =>
-  owner.replace(/\d+-$/, '0-') === ownerOf(clusterId, 0);
+  owner.replace(/-\d+-$/, '-0-') === ownerOf(clusterId, 0);
 
 export const pathOf = (directory: string, owner: string, stamp: Stamp, suffix: string): string =>
   join(directory, owner + textOf(stamp) + suffix);
