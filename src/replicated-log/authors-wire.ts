@@ -20,6 +20,9 @@ export interface Authors {
   readonly callers: readonly (Caller | undefined)[];
 }
 
+/** How far two times can differ and still agree. Batches of different members pass each other on their way into the log. */
+export const clockToleranceMs = 1000;
+
 const tags = tagsOf('synod.log.v1.Authors', { timeMs: 1, callers: 2, positions: 3 });
 const callerTags = tagsOf('synod.log.v1.Caller', { user: 1, address: 2 });
 

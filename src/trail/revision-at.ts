@@ -8,12 +8,13 @@ import {
   FindRevisionResponse_Problem as Problem,
   type FindRevisionResponse,
 } from '../../gen/synod/trail/v1/trail.js';
+import { clockToleranceMs } from '../replicated-log/authors-wire.js';
 import { TimeSlices } from '../runtime/time-slices.js';
 import type { Disk } from '../storage/disk.js';
 import type { TrailFile } from './files.js';
 import { beforeFirstSlot } from './recorder.js';
 import { contentOf, sectionsOf, type Source } from './search.js';
-import { clockToleranceMs, stampsIn, type Stamp } from './stamps.js';
+import { stampsIn, type Stamp } from './stamps.js';
 
 const firstStampBytes = 16 * 1024;
 /** How far before a change the search looks for the point at which a clock fell behind. */
@@ -122,17 +123,20 @@ function lastAmong(
   return isContradicted ? Problem.CLOCKS : last;
 }
 
+export const coversTime = ({ problem }: FindRevisionResponse): boolean => problem !== Problem.GAP;
+export const isFound = ({ problem }: FindRevisionResponse): boolean => problem === Problem.UNSPECIFIED;
+
 /**
  * Combines the answers of the members with a trail. One that has seen a wrong clock decides alone. A delay can also mean that only this
  * member was behind, so the others can outvote it.
  */
 export function agreedRevision(answers: readonly FindRevisionResponse[]): FindRevisionResponse {
   if (answers.length === 0) return refusal(Problem.NO_TRAIL);
-  const votes = answers.filter(({ problem }) => problem !== Problem.GAP);
+  const votes = answers.filter(coversTime);
   if (votes.length === 0) return refusal(Problem.GAP);
   if (votes.every(({ problem }) => problem === Problem.FUTURE)) return refusal(Problem.FUTURE);
   if (votes.some(({ problem }) => problem === Problem.CLOCKS)) return refusal(Problem.CLOCKS);
-  const found = votes.filter(({ problem }) => problem === Problem.UNSPECIFIED);
+  const found = votes.filter(isFound);
   const agreed = found.find(
     ({ revision }) => 2 * found.filter((other) => other.revision === revision).length > votes.length,
   );

@@ -4,11 +4,9 @@
  * and no lag, or with two right clocks, the change became visible between these two times.
  */
 
+import { clockToleranceMs } from '../replicated-log/authors-wire.js';
 import type { Slot } from '../replicated-log/ids.js';
 import { lineOf, parseTime } from './lines.js';
-
-/** Batches of different members pass each other on their way into the log. */
-export const clockToleranceMs = 1000;
 
 /** Returns the line that precedes the changes of a slot; empty if their own time is close enough. */
 export const appliedLine = (changeSlot: Slot, proposedMs: number, appliedMs: number): string =>

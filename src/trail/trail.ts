@@ -9,7 +9,7 @@ import {
   type FindRevisionResponse,
   type ListChangesResponse,
 } from '../../gen/synod/trail/v1/trail.js';
-import type { Caller } from '../replicated-log/authors-wire.js';
+import { clockToleranceMs, type Caller } from '../replicated-log/authors-wire.js';
 import { CallError } from '../rpc/call-error.js';
 import { withDeadline } from '../runtime/abort.js';
 import type { Timer } from '../runtime/clock.js';
@@ -17,7 +17,6 @@ import { callerFields, lineOf, type Fields } from './lines.js';
 import { Recorder } from './recorder.js';
 import { findRevision } from './revision-at.js';
 import { listChanges, type Source } from './search.js';
-import { clockToleranceMs } from './stamps.js';
 import { TrailWriter, type WriterOptions } from './writer.js';
 
 export type { TrailSettings } from './writer.js';

@@ -7,8 +7,8 @@ import {
   type ListChangesRequest,
 } from '../../../gen/synod/trail/v1/trail.js';
 import type { Revisions } from '../../backup/archive/changes.js';
+import { clockToleranceMs } from '../../replicated-log/authors-wire.js';
 import { CallError } from '../../rpc/call-error.js';
-import { clockToleranceMs } from '../../trail/stamps.js';
 import type { ClientFlags } from '../client.js';
 import { wrongUsage } from '../errors.js';
 import { callAnyReplica, refusedByCluster } from '../member/calls.js';

@@ -1,13 +1,11 @@
-import {
-  FindRevisionResponse_Problem as Problem,
-  type FindRevisionResponse,
-} from '../../../gen/synod/trail/v1/trail.js';
+import { clockToleranceMs } from '../../replicated-log/authors-wire.js';
 import type { Random } from '../../runtime/random.js';
-import { agreedRevision } from '../../trail/revision-at.js';
-import { clockToleranceMs } from '../../trail/stamps.js';
+import { agreedRevision, coversTime, isFound } from '../../trail/revision-at.js';
 import type { Trail } from '../../trail/trail.js';
 import type { Machine } from '../core/machine.js';
 import type { Simulation } from '../core/simulation.js';
+
+type Answer = Awaited<ReturnType<Trail['findRevision']>>;
 
 /** The Unix time at which a run begins. A clock that is behind must stay positive. */
 const epochMs = 100_000;
@@ -23,7 +21,7 @@ export class TrailTimes {
   /** When each revision was first applied, in the order of the revisions. */
   readonly #visibleMs = new Map<number, number>();
   /** The answers of the members for each time that is checked. */
-  readonly #answers = new Map<number, Map<Machine, FindRevisionResponse>>();
+  readonly #answers = new Map<number, Map<Machine, Answer>>();
 
   constructor(private readonly simulation: Simulation) {
     const random = simulation.randomFor('wall clocks');
@@ -61,13 +59,12 @@ export class TrailTimes {
   /** Must be called once all members have answered. */
   check(): void {
     for (const [timeMs, answers] of this.#answers) {
-      const voters = [...answers].filter(([, { problem }]) => problem !== Problem.GAP);
+      const voters = [...answers].filter(([, answer]) => coversTime(answer));
       // No other clock can correct the only trail that has a time.
       if (voters.every(([machine]) => machine === this.#wrongMachine)) continue;
-      const { problem, revision } = agreedRevision([...answers.values()]);
-      const isFound = problem === Problem.UNSPECIFIED;
-      this.simulation.counters.add(isFound ? 'times found in trails' : 'times refused by trails');
-      if (isFound) this.#compare(timeMs, revision);
+      const agreed = agreedRevision([...answers.values()]);
+      this.simulation.counters.add(isFound(agreed) ? 'times found in trails' : 'times refused by trails');
+      if (isFound(agreed)) this.#compare(timeMs, agreed.revision);
     }
     this.#answers.clear();
   }
