@@ -133,7 +133,18 @@ export class Backups {
   }
 
   async #keepChecking(signal: AbortSignal): Promise<void> {
+    // A replica is in group 1 until its cluster joins another.
+    let wasResponsible = true;
     while (!signal.aborted) {
+      if (wasResponsible && !this.isResponsible)
+        this.logger.warn(
+          'backup-not-responsible',
+          'this replica saves no backups; group 1 saves all groups',
+          {
+            advice: 'set --backup-dir on two replicas of group 1',
+          },
+        );
+      wasResponsible = this.isResponsible;
       await this.#check();
       if (this.host.isCrowdingData) this.#isCrowdingData = await this.watch.track(this.host.isCrowdingData);
       await this.host.clock.sleep(checkIntervalMs, signal);

@@ -34,6 +34,7 @@ export type LogEvent =
   | 'backup-saved'
   | 'backup-failed'
   | 'backup-lost'
+  | 'backup-not-responsible'
   | 'backup-pruned'
   | 'backup-hangs'
   | 'backup-responds'

@@ -3,17 +3,40 @@ import { mkdir, readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { KVService } from '../../gen/etcdserverpb/rpc.js';
 import { loadSnapshot } from '../../src/backup/restore/load.js';
+import { silentLogger } from '../../src/runtime/logger.js';
 import { startReplica } from '../../src/server/start-replica.js';
 import { put } from '../api/etcd/etcd-client.js';
 import { temporaryDirectory } from '../system/processes/temporary-directory.js';
 import { untilAllServe } from '../support/all-serve.js';
 import { freePorts } from '../support/free-ports.js';
+import { Groups } from '../support/groups.js';
 import { startLocalCluster } from '../support/local-cluster.js';
 import { hangLimitMs } from '../support/run-settings.js';
 import { until } from '../support/until.js';
 import { callAt } from '../support/users.js';
 
 describe('scheduled backups', () => {
+  it('are left to group 1 by a replica of another group, which logs that and serves', async () => {
+    let path = '';
+    const notified: number[] = [];
+    const prepare = (directory: string) => Promise.resolve(void (path = directory));
+    const optionsOf = (group: number) => ({
+      backups: { directory: join(path, `backups-${group}`) },
+      logger: {
+        ...silentLogger,
+        warn: (event: string) => {
+          if (event === 'backup-not-responsible') notified.push(group);
+        },
+      },
+    });
+    await Groups.with({ groups: 2, prepare, optionsOf }, async (groups) => {
+      await groups.join(2);
+      await until('group 2 logs it', hangLimitMs, () => notified.at(0));
+      await callAt(groups.endpoints(2)[0]!)(KVService.put, put('key', 'value'));
+      expect(notified).to.deep.equal([2]);
+    });
+  });
+
   it('report a failure, recover, keep the newest files, and leave other files alone', async () => {
     const parent = await temporaryDirectory();
     const directory = join(parent.path, 'backups');
