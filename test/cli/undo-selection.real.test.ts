@@ -96,7 +96,6 @@ describe('the keys of synod undo', () => {
       await groups.move('shop/b/', 2);
       const keys = ['shop/a/1', 'shop/a/x/1', 'shop/c', 'shop/c-old', 'shop/b/1', 'shop/b/2'];
       const to = await putAndDelete(etcdAt(groups)(1), keys);
-      expect((await undo(groups, 'shop/c', '--to', to)).stderr).to.include('"shop/c" ends inside a name');
       expect((await undo(groups, '--to', to)).exitCode).to.equal(exitCodes.usage);
       await enableAuth(callAt(groups.endpoints(1)[0]!));
       const passwordFile = join(groups.directory, 'password');
@@ -110,12 +109,41 @@ describe('the keys of synod undo', () => {
       expect((await printedCommand(preview.stdout)).stdout).to.include(
         '3 keys restored, 2 keys skipped because of a later',
       );
-      const rest = await undo(groups, 'shop/c', '--to', to, '--json', ...login);
+      const rest = await undo(groups, 'shop/c', '--allow-partial-name', '--to', to, '--json', ...login);
       expect(JSON.parse(rest.stdout)).to.deep.include({
         to: Number(to),
         isWritten: false,
         keys: [{ key: 'shop/c-old', action: 'restore' }],
       });
+    }));
+
+  it('include a longer name only on request', () =>
+    Groups.with({ groups: 1 }, async (groups) => {
+      const client = etcdAt(groups)(1);
+      const keys = ['users/ann', 'users/ann/mail', 'users/anna', 'users/bob', 'users/bob/mail'];
+      const to = await putAndDelete(client, keys);
+      const refusal = await undo(groups, 'users/ann', '--to', to, '--yes');
+      expect([refusal.exitCode, await keysOf(client)]).to.deep.equal([exitCodes.refused, []]);
+      expect(refusal.stderr).to.include('"users/anna"').and.include('--exact');
+      expect(await undo(groups, 'users/bob', '--to', to, '--yes')).to.include({ exitCode: 0, stderr: '' });
+      await printedCommand((await undo(groups, 'users/ann', '--allow-partial-name', '--to', to)).stdout);
+      expect(await keysOf(client)).to.deep.equal(keys);
+    }));
+
+  it('stay away from a Kubernetes namespace while the controller manager renews its lease', () =>
+    Groups.with({ groups: 1 }, async (groups) => {
+      const client = etcdAt(groups)(1);
+      const lease = '/registry/leases/kube-system/kube-controller-manager';
+      const to = await putAndDelete(client, ['/registry/namespaces/shop']);
+      const restore = () => undo(groups, '--kubernetes-namespace', 'shop', '--to', to, '--yes');
+      const manager = { isRunning: true };
+      const renew = async () => {
+        while (manager.isRunning) await client.put(put(lease, ''));
+      };
+      const [, refusal] = await Promise.all([renew(), restore().finally(() => (manager.isRunning = false))]);
+      expect([refusal.exitCode, await keysOf(client)]).to.deep.equal([exitCodes.refused, [lease]]);
+      expect(refusal.stderr).to.include('kube-controller-manager is running');
+      expect((await restore()).stdout).to.include('1 key restored');
     }));
 
   it('are those of a Kubernetes namespace, and none that only resembles them', () =>

@@ -55,9 +55,12 @@ describe('synod undo', () => {
       await client.deleteRange(remove('t/b/late-gone'));
       const watch = watchStream(groups, at(3));
       await watch.create('t/a/gone', '');
-      expect((await printedCommand(preview.stdout)).stdout).to.include(
+      const written = await printedCommand(preview.stdout);
+      expect(written.stdout).to.include(
         '3 keys restored, 1 key reverted, 2 keys skipped because of a later change',
       );
+      expect([preview.exitCode, written.exitCode]).to.deep.equal([exitCodes.done, exitCodes.refused]);
+      expect(written.stderr).to.include('without --seen').and.include('lease');
       const undone = [
         't/a/gone=old',
         't/a/same=old',
@@ -71,7 +74,7 @@ describe('synod undo', () => {
       expect((await client.range(range('t/b/leased'))).kvs[0]!.lease).to.equal(live.ID);
       expect((await printedCommand(preview.stdout)).stdout).not.to.match(/restore|revert/);
 
-      await undo('t/b/n', '--to', target, '--delete-new', '--yes');
+      await undo('t/b/new', '--to', target, '--delete-new', '--yes');
       expect([await values(), await groups.clerk().get('other')]).to.deep.equal([undone, 'new']);
     }));
 
@@ -120,9 +123,22 @@ describe('synod undo', () => {
         await Groups.with({ groups: 2 }, async (other) => {
           const stranger = etcdAt(other)(2);
           await Promise.all(Array.from({ length: 260 }, () => stranger.put(put('app/1', 'other'))));
-          const refusal = await undoAt(other, 2)('app/', '--to', time, '--archive', archive, '--yes');
-          expect(refusal.stderr).to.include('the archive is of another cluster');
-          expect(refusal.exitCode).to.equal(exitCodes.refused);
+          const { header } = await stranger.put(put('app/1', 'other'));
+          const words = ['app/', '--to', time, '--archive', archive, '--yes'];
+          for (const isCompacted of [false, true]) {
+            if (isCompacted) await stranger.compact({ revision: header!.revision, physical: true });
+            const refusal = await undoAt(other, 2)(...words);
+            expect(refusal.stderr).to.include('the archive is of another cluster');
+            expect(refusal.exitCode).to.equal(exitCodes.refused);
+          }
+          // Group 1 has the same cluster id as the archive.
+          const namesake = await undoAt(other, 1)(...words);
+          expect([namesake.exitCode, await other.clerk().get('app/1')]).to.deep.equal([
+            exitCodes.refused,
+            '',
+          ]);
+          const id = /--history (\w+)/.exec(namesake.stderr)![1]!;
+          expect((await undoAt(other, 1)(...words, '--history', id)).stdout).to.include('249 keys restored');
         });
         for (const to of [time, `${revision}`]) {
           await client.compact({

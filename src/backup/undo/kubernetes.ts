@@ -1,7 +1,9 @@
 /** How the API server of Kubernetes names its keys. */
 
 import type { Clerk } from '../../client/clerk.js';
+import type { CallLimits } from '../../client/calls/retry-loop.js';
 import type { ListOptions } from '../../client/store/client.js';
+import type { Clock } from '../../runtime/clock.js';
 
 export const registry = '/registry/';
 
@@ -21,6 +23,22 @@ export function isInNamespace(key: string, name: string): boolean {
 /** Finds the phase in the status of a namespace, in protobuf or in JSON. It cannot see into an encrypted value. */
 export const isTerminating = (value: string): boolean =>
   value.includes('\n\vTerminating') || value.includes('"phase":"Terminating"');
+
+const managerLease = `${registry}leases/kube-system/kube-controller-manager`;
+/** The manager renews its lease every two seconds by default. */
+const renewalLimitMs = 5000;
+
+/** A manager without leader election has no lease, and cannot be detected. @throws ClerkError */
+export async function isManagerRunning(clerk: Clerk, limits: CallLimits, clock: Clock): Promise<boolean> {
+  const renewal = async (): Promise<number | undefined> => {
+    for await (const { revision } of clerk.list(managerLease, { ...limits, keysOnly: true })) return revision;
+    return undefined;
+  };
+  const before = await renewal();
+  if (before === undefined) return false;
+  await clock.sleep(renewalLimitMs, limits.signal);
+  return (await renewal()) !== before;
+}
 
 /** Reads one key of each kind, and skips the others. @throws ClerkError */
 export async function* kindFolders(clerk: Clerk, options: ListOptions): AsyncGenerator<string> {

@@ -1,6 +1,5 @@
 import type { Clerk } from '../../client/clerk.js';
 import type { ListOptions } from '../../client/store/client.js';
-import { printable } from '../../runtime/printable.js';
 import { binaryOf, compareKeys, liveStates, type KeyOrPrefix, type KeyState } from '../key-states.js';
 import { isInNamespace, kindFolders, namespaceKey, registry } from './kubernetes.js';
 
@@ -17,7 +16,9 @@ function disjoint(prefixes: readonly string[], keys: readonly string[]): KeyOrPr
   return kept;
 }
 
-const quoted = (text: string): string => printable(JSON.stringify(text));
+/** Whether a prefix of a key ends where a name ends. A slash or a colon separates names. */
+const isWholeName = (prefix: string, key: string): boolean =>
+  /(^|[/:])$/.test(prefix) || /^($|[/:])/.test(key.slice(prefix.length));
 
 /** The keys of an undo. */
 export class Selection {
@@ -41,26 +42,27 @@ export class Selection {
   }
 
   get warnings(): string[] {
-    const warnings = this.prefixes
-      .filter((prefix) => /[^/:]$/.test(prefix))
-      .map(
-        (prefix) =>
-          `the prefix ${quoted(prefix)} ends inside a name, so it also selects keys such as ${quoted(`${prefix}-old`)}; ` +
-          'end it with a slash for a folder, or use --exact for one key',
-      );
-    if ([...this.prefixes, ...this.#keys].some((name) => name.startsWith(registry)))
-      warnings.push(
-        'kube-controller-manager and all operators of these objects must be stopped while the undo writes; ' +
-          'otherwise they delete or duplicate objects',
-      );
-    return warnings;
+    if (![...this.prefixes, ...this.#keys].some((name) => name.startsWith(registry))) return [];
+    return [
+      'kube-controller-manager and all operators of these objects must be stopped while the undo writes; ' +
+        'otherwise they delete or duplicate objects',
+    ];
+  }
+
+  /** Whether a key is selected only because its name continues a prefix, as `users/anna` continues `users/ann`. */
+  isLongerName(key: string): boolean {
+    return !this.#includes(key, (prefix) => isWholeName(prefix, key));
   }
 
   /** @param key a binary string */
   includes(key: string): boolean {
+    return this.#includes(key, () => true);
+  }
+
+  #includes(key: string, counts: (prefix: string) => boolean): boolean {
     return (
       this.#binaryKeys.has(key) ||
-      this.#binaryPrefixes.some((prefix) => key.startsWith(prefix)) ||
+      this.#binaryPrefixes.some((prefix) => key.startsWith(prefix) && counts(prefix)) ||
       this.namespaces.some((name) => isInNamespace(key, name))
     );
   }

@@ -122,6 +122,7 @@ export const undoDefinition = (): CommandDefinition => ({
     ),
     new Option('--delete-new', 'also delete the keys that were created since'),
     emptyPrefixOption(),
+    new Option('--allow-partial-name', 'let a prefix such as users/ann also select users/anna'),
     new Option('--yes', 'write the changes, instead of printing them'),
   ],
   example: 'synod undo config/ --to 14:05 --archive /var/backups/synod',

@@ -103,9 +103,25 @@ function requiredArchive({ archive, history, to, present }: SourceRequest): stri
   throw refused(`revision ${to.revision} is compacted; ${advice}`);
 }
 
+/** Says why an archived moment may not be in the past of the cluster. */
+function doubtAbout(
+  { history, revision }: Moment,
+  live: LiveHistory,
+  lineage: readonly ArchivedHistory[],
+): string | undefined {
+  if (isLive(history, live) && isBeforeGap(history, revision))
+    return 'that moment lies before a gap in the archive, so it has abandoned writes if the data directories returned to older copies there';
+  if (lineage.includes(history)) return undefined;
+  if (live.clusterId === '')
+    return 'the cluster has not reported its history, so the archive can be of another one (see `synod status`)';
+  if (history.clusterId !== live.clusterId)
+    return `the archive is of another cluster, ${printable(history.clusterId)} (check --archive and --endpoints)`;
+  return 'that moment is of another cluster with the same id, or from before this one lost data (check --archive and --endpoints)';
+}
+
 /**
  * Decides where the keys of a past moment are read. The cluster is read only if the moment is known to be of its own history. A command that
- * repeats this choice with a revision needs --history, unless `readsLive`.
+ * repeats this choice with a revision needs --history, unless `readsLive`. So does any moment that may not be in the cluster's past.
  * @throws CommandFailure
  */
 export async function chooseSource(request: SourceRequest, terminal: Terminal): Promise<Source> {
@@ -118,29 +134,12 @@ export async function chooseSource(request: SourceRequest, terminal: Terminal): 
   const lineage = lineageOf(archive, live);
   const moment = await findMoment(archive, to, { history: name, preferred: lineage });
   const { revision, history } = moment;
-  if (isLive(history, live)) {
-    const readsLive = await isKept(revision);
-    if (!readsLive && isBeforeGap(history, revision))
-      terminal.note(
-        'warning: that moment lies before a gap in the archive; if the data directories returned to older copies there, it can have writes that the cluster has abandoned',
-      );
-    return { readsLive, revision, moment };
-  }
-  const isDetermined = name !== undefined || lineage.includes(history);
-  const id = printable(history.id);
-  if (live.clusterId === '') {
-    terminal.note(`warning: the cluster has not reported its history; using history ${id} of the archive`);
-  } else if (history.clusterId === live.clusterId) {
-    if (!isDetermined && 'revision' in to && revision <= present)
-      throw historyNeeded(`the archive has revision ${revision} only in a history other than the cluster's`, [
-        history,
-      ]);
-    terminal.note(`warning: that moment is of history ${id}, and the cluster has another history`);
-  } else {
-    const other = `the archive is of another cluster, ${printable(history.clusterId)}`;
-    if (!isDetermined && (await isKept(revision)))
-      throw refused(`${other}; check --archive and --endpoints, or add --history ${id}`);
-    terminal.note(`warning: ${other}`);
-  }
-  return { readsLive: false, revision, moment };
+  const readsLive = isLive(history, live) && (await isKept(revision));
+  if (readsLive) return { readsLive, revision, moment };
+  const doubt = name === undefined ? doubtAbout(moment, live, lineage) : undefined;
+  if (doubt !== undefined)
+    throw refused(`${doubt}; to write its values all the same, add --history ${printable(history.id)}`);
+  if (!isLive(history, live))
+    terminal.note(`that moment is of history ${printable(history.id)}, which is not that of the cluster`);
+  return { readsLive, revision, moment };
 }

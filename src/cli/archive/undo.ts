@@ -3,24 +3,28 @@ import { ShardServiceService } from '../../../gen/synod/shard/v1/shard.js';
 import type { Clerk } from '../../client/clerk.js';
 import type { CallLimits } from '../../client/calls/retry-loop.js';
 import { unitNamer, type UnitNamer } from '../../client/store/units.js';
+import { realClock } from '../../nodejs/clock.js';
 import { CallError } from '../../rpc/call-error.js';
+import { fromBinaryString } from '../../runtime/bytes.js';
 import { call, type ClientFlags } from '../client.js';
 import { CommandFailure, exitCodes, wrongUsage, type ExitCode } from '../errors.js';
 import { checkPrefix, defaultTimeoutMs, type EmptyPrefixFlags } from '../flags.js';
 import { counted, formatDuration, shellWord } from '../format.js';
 import { callAnyReplica } from '../member/calls.js';
-import { refused } from '../shards/calls.js';
+import { keyText, refused } from '../shards/calls.js';
 import { fileFailure } from '../snapshot/commands.js';
 import type { Terminal } from '../terminal.js';
-import { inCreationOrder } from '../../backup/undo/plan.js';
+import { isManagerRunning } from '../../backup/undo/kubernetes.js';
+import { inCreationOrder, isWrite, type UndoStep } from '../../backup/undo/plan.js';
 import { UndoReport } from './undo-report.js';
 import { Selection } from '../../backup/undo/selection.js';
 import { readUndo, type SourceFlags, type Undo } from './undo-source.js';
-import { preview, UndoWriter } from '../../backup/undo/write.js';
+import { preview, UndoWriter, type Outcome } from '../../backup/undo/write.js';
 
 interface UndoFlags extends SourceFlags, EmptyPrefixFlags {
   readonly exact?: readonly string[];
   readonly kubernetesNamespace?: readonly string[];
+  readonly allowPartialName?: boolean;
   readonly yes?: boolean;
   readonly connections?: string;
 }
@@ -50,6 +54,7 @@ function commandFor(prefixes: readonly string[], { to, seen, history }: Undo, fl
   const words = [
     ...options,
     ...(flags.allowEmptyPrefix ? ['--allow-empty-prefix'] : []),
+    ...(flags.allowPartialName ? ['--allow-partial-name'] : []),
     ...(flags.deleteNew ? ['--delete-new'] : []),
     '--yes',
   ];
@@ -64,6 +69,30 @@ async function unitsOf(flags: ClientFlags, terminal: Terminal): Promise<UnitName
   const map = await callAnyReplica(ShardServiceService.query, {}, flags, terminal);
   return unitNamer(map instanceof CallError ? [] : (map?.rules ?? []));
 }
+
+/** @throws CommandFailure at a step that would write a key that was probably not meant */
+async function* withWholeNames(steps: Undo['steps'], selection: Selection): AsyncGenerator<UndoStep> {
+  for await (const step of steps) {
+    if (isWrite(step.action) && selection.isLongerName(step.key))
+      throw refused(
+        `a prefix ends inside the name of ${keyText(fromBinaryString(step.key))}; end it with a slash for a folder, use --exact for one key, or add --allow-partial-name`,
+      );
+    yield step;
+  }
+}
+
+/** An undo that has skipped a key for one of these reasons is incomplete. */
+const remedies: ReadonlyMap<Outcome, string> = new Map([
+  [
+    'changed',
+    'keys that have changed since the preview were skipped; to undo those changes too, preview again without --seen',
+  ],
+  ['lease-ended', 'keys whose lease has ended were skipped; their owners must write them again'],
+  [
+    'too-large',
+    'a key with its compare exceeds the request limit; raise --max-request-bytes, and run the same command again',
+  ],
+]);
 
 /** The outcome in the error of a transaction is not that of the earlier ones. */
 function afterWrites({ details }: CommandFailure, keyCount: number): CommandFailure {
@@ -86,11 +115,16 @@ export async function undoCommand(
   if (flags.viewService !== undefined) throw refused('primary-backup keeps no history');
   const report = new UndoReport(terminal, json);
   const run = async (clerk: Clerk, limits: CallLimits): Promise<Undo> => {
+    if (yes && kubernetesNamespace.length > 0 && (await isManagerRunning(clerk, limits, realClock)))
+      throw refused(
+        'kube-controller-manager is running, and would delete or duplicate objects; stop it on all control plane nodes, and run the command again',
+      );
     const undo = await readUndo(selection, { clerk, limits, flags, terminal });
+    const steps = flags.allowPartialName ? undo.steps : withWholeNames(undo.steps, selection);
     if (yes) {
       const writer = new UndoWriter(clerk, limits, await unitsOf(flags, terminal), report.add);
-      await writer.write(inCreationOrder(undo.steps));
-    } else await preview(undo.steps, clerk, limits, report.add);
+      await writer.write(inCreationOrder(steps));
+    } else await preview(steps, clerk, limits, report.add);
     return undo;
   };
   try {
@@ -98,13 +132,11 @@ export async function undoCommand(
     for (const warning of selection.warnings) report.warn(warning);
     if (undo.earlierTo !== undefined)
       report.warn(`the changes at exactly that time are kept; to undo them too, use --to ${undo.earlierTo}`);
-    if (report.has('too-large'))
-      report.warn(
-        'a key with its compare exceeds the request limit; raise --max-request-bytes, and run the same command again',
-      );
+    const skipped = [...remedies].filter(([outcome]) => yes && report.has(outcome));
+    for (const [, remedy] of skipped) report.warn(remedy);
     const command = yes || report.writeCount === 0 ? undefined : commandFor(prefixes, undo, flags);
     await report.finish({ to: undo.to, seen: undo.seen, isWritten: yes, command });
-    return report.has('too-large') ? exitCodes.refused : exitCodes.done;
+    return skipped.length > 0 ? exitCodes.refused : exitCodes.done;
   } catch (error) {
     const failure = fileFailure(error, tmpdir());
     throw yes && report.writeCount > 0 ? afterWrites(failure, report.writeCount) : failure;

@@ -45,14 +45,9 @@ describe('an incident of a cluster with an archive', () => {
   it('is undone from the archive after the loss of the data directory', () =>
     loseDataDirectory(archive, async (groups, timeMs) => {
       const flags = ['--archive', archive, '--endpoints', groups.endpoints(1).join(), '--yes'];
-      await runCommandLine([
-        'undo',
-        '',
-        '--allow-empty-prefix',
-        '--to',
-        new Date(timeMs).toISOString(),
-        ...flags,
-      ]);
+      const words = ['undo', '', '--allow-empty-prefix', '--to', new Date(timeMs).toISOString(), ...flags];
+      const { stderr } = await runCommandLine(words);
+      await runCommandLine([...words, '--history', /--history (\w+)/.exec(stderr)![1]!]);
       const { kvs } = await etcdAt(groups)(1).range(range('\0', '\0'));
       expect(kvs.map(({ value }) => String(value))).to.deep.equal(['old', 'old', 'old']);
     }));

@@ -282,7 +282,9 @@ describe('an archive of revisions', () => {
         exitCodes.usage,
       );
       await write('newer');
-      const { stdout } = await run('undo', 'lost/', '--to', iso(lostMs), '--archive', archive, '--yes');
+      const words = ['undo', 'lost/', '--to', iso(lostMs), '--archive', archive, '--yes'];
+      const { stderr } = await run(...words);
+      const { stdout } = await run(...words, '--history', /--history (\w+)/.exec(stderr)![1]!);
       expect(stdout).to.include('2 keys restored');
     }));
 
@@ -323,7 +325,8 @@ describe('an archive of revisions', () => {
           '--endpoints',
           groups.endpoints(1).join(),
         ]);
-      expect((await undo(1n)).stderr).to.include('before a gap');
+      const refusal = await undo(1n);
+      expect([refusal.exitCode, refusal.stderr.includes('before a gap')]).to.deep.equal([3, true]);
       expect(await undo(revision)).to.include({ exitCode: 0, stderr: '' });
     });
   });

@@ -166,7 +166,7 @@ export const operationMutants: readonly Mutant[] = [
     edits: [
       {
         file: 'cli/archive/live-history.js',
-        find: '!isDetermined && (await isKept(revision))',
+        find: 'doubt !== undefined',
         replace: 'false',
       },
     ],

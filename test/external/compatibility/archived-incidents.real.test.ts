@@ -91,11 +91,12 @@ describe('the archive of an incident', () => {
       const cases: [Partial<SourceRequest>, string][] = [
         [{}, 'live'],
         [{ to: after! }, 'live'],
-        [{ to: before! }, lost],
+        [{ to: before! }, 'refused'],
+        [{ to: before!, history: lost }, lost],
         [{ history: lost }, lost],
         [compacted, later],
         [{ ...compacted, live: { ...stranger, clusterId: 'restored', parentId: lost } }, lost],
-        [{ to: after!, live: { ...live, clusterId: '', names: [] } }, later],
+        [{ to: after!, live: { ...live, clusterId: '', names: [] } }, 'refused'],
         [{ ...compacted, live: stranger }, 'refused'],
         [{ ...compacted, live: stranger, to: { revision: 6 } }, 'refused'],
       ];
