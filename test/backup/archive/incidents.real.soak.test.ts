@@ -33,7 +33,7 @@ describe('an incident of a cluster with an archive', () => {
 
   it('keeps authentication and a leased key after a long absence', async () => {
     await enableAuthDuringAbsence(archive, 600);
-    const restored = await restore(directory.path, archive, '--at-revision', '3');
+    const restored = await restore(directory.path, archive, '--at-revision', '3', '--users', 'later');
     await restored.use(async (client, address) => {
       expect(await client.range(range('secret')).catch(String)).to.include('user name is empty');
       const call = await loggedIn(address, 'root');

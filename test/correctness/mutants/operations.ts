@@ -99,13 +99,20 @@ export const operationMutants: readonly Mutant[] = [
   },
   {
     name: 'restores-share-revisions',
-    rule: 'archive: each restore starts above the earlier ones',
+    rule: 'restore: each restored cluster starts above the earlier ones',
+    engine,
+    detectedBy: 'client/second-restore.real',
+    edits: [{ file: 'backup/restore/restore.js', find: 'state.markProvisional();', replace: ';' }],
+  },
+  {
+    name: 'restores-share-cluster-id',
+    rule: 'archive: each restore has a cluster id of its own',
     engine,
     detectedBy: 'backup/archive/restore.real',
     edits: [
       {
         file: 'backup/archive/restores.js',
-        find: 'Math.max(archive.highestRevision, lastStartOf(records))',
+        find: 'Math.max(archive.highestRevision, lastSerialOf(records))',
         replace: 'archive.highestRevision',
       },
     ],

@@ -45,7 +45,15 @@ describe('the archive of an incident', () => {
     ['archive-2', 3600, /^$/],
   ] as const)
     it(`keeps authentication and the lease of a revision in an absence (${fixture})`, async () => {
-      const { file, stderr } = await run(await copyOf(fixture), '--at-revision', '3', '--format', 'etcd');
+      const { file, stderr } = await run(
+        await copyOf(fixture),
+        '--at-revision',
+        '3',
+        '--users',
+        'later',
+        '--format',
+        'etcd',
+      );
       const { auth, leases } = await openSavedFile(file);
       expect([auth.isEnabled, leases]).to.deep.equal([true, [{ id: '7', ttlSeconds }]]);
       expect(stderr).to.match(warning);
@@ -129,7 +137,7 @@ describe('the archive of an incident', () => {
       const ids = results.map(({ clusterId }) => clusterId);
       expect(ids.map((id) => ids.indexOf(id))).to.deep.equal([0, 0, 0, 0, 4, 4]);
       expect(results.map((result) => result.restore).join()).to.equal('new,joined,joined,joined,new,joined');
-      expect(results[4]!.revision).to.be.above(results[0]!.revision + 1e12);
+      expect(results[4]!.restoreId).not.to.equal(results[0]!.restoreId);
     });
 
     it('prints commands that work from a copy, and only for that moment and those members', async () => {
@@ -151,8 +159,8 @@ describe('the archive of an incident', () => {
     it('is incomplete until it has all groups, also across a file for etcd', async () => {
       const archive = await copyOf('archive-1-shards');
       const group = async (number: number) =>
-        (await member(archive, 1, '--group', `${number}`, '--peers', `1=a:${number}`)).revision;
-      const forEtcd = async () => (await run(archive, '--at-revision', '3074', '--format', 'etcd')).revision;
+        (await member(archive, 1, '--group', `${number}`, '--peers', `1=a:${number}`)).restoreId;
+      const forEtcd = async () => (await run(archive, '--at-revision', '3074', '--format', 'etcd')).restoreId;
       const starts = [
         await group(1),
         await group(1),
