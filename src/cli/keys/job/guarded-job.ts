@@ -70,7 +70,7 @@ export class GuardedJob {
     if (signal === 'SIGTERM') this.#hasGotTermination = true;
     if (this.#exitCode === undefined) return;
     // The work in the background is cut short, so the job has not succeeded.
-    this.#exitCode ||= 128 + constants.signals[signal];
+    if (this.#exitCode === 0) this.#exitCode = 128 + constants.signals[signal];
     this.#endRest();
   }
 
