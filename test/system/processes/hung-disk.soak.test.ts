@@ -133,7 +133,11 @@ describe('an embedded replica whose backup directory hangs', function () {
     const words = [process.execPath, '--input-type=module', '--eval', program, directory.path];
     const embedding = new TestProcess(words, shim.environment);
     try {
-      await until('it starts again', hangLimitMs, () => embedding.stdout.includes('started again') || undefined);
+      await until(
+        'it starts again',
+        hangLimitMs,
+        () => embedding.stdout.includes('started again') || undefined,
+      );
     } finally {
       await embedding.stop();
       await directory.remove();
