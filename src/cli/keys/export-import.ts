@@ -3,6 +3,7 @@ import { stat } from 'node:fs/promises';
 import { addAbortSignal, type Readable } from 'node:stream';
 import { z } from 'zod';
 import { ClerkError } from '../../client/errors.js';
+import { isRecord } from '../../client/checks.js';
 import type { Step } from '../../client/store/requests.js';
 import { toBinaryString } from '../../runtime/bytes.js';
 import { JsonError, JsonParser, type JsonNode } from '../../runtime/json-parser.js';
@@ -38,6 +39,8 @@ export async function exportCommand(
     }
   })
     .catch((error: unknown) => {
+      // A pipeline hides the exit code, and a file outlives it. With --json, the error itself is the last line.
+      if (!flags.json) printJson(terminal, { error: { message: 'this export is incomplete' } });
       throw error instanceof CommandFailure && exported > 0 ? exportFailure(error.details, exported) : error;
     })
     .finally(() => progress.end());
@@ -79,6 +82,8 @@ interface InputEntry {
 /** Returns undefined for an entry to skip. @throws JsonError */
 function entryOf(node: JsonNode, { leasedKeys }: ImportFlags): InputEntry | undefined {
   const { line } = node;
+  if (isRecord(node.value) && 'error' in node.value)
+    throw new JsonError(line, [], 'the export has failed at this line; export again');
   const fields = checked(EntryInput, node);
   if (fields.lease !== undefined && leasedKeys === undefined) throw new JsonError(line, [], leasedKey);
   if (fields.lease !== undefined && leasedKeys === 'skip') return undefined;

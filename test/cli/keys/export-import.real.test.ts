@@ -231,6 +231,14 @@ describe('Keys, files and text of the command', () => {
       });
     }
 
+    it('refuses what a failed export has printed', async () => {
+      const [port] = await freePorts(1);
+      const failed = await runCommand(['export', '--endpoints', `127.0.0.1:${port}`, '--timeout', '100ms']);
+      const { exit, stderr } = await runCommand(['import', '-', ...flags], { input: failed.stdout });
+      expect([failed.exit, exit]).to.deep.equal([2, 3]);
+      expect(stderr).to.include('the export has failed at this line');
+    });
+
     it('reads standard input, and counts what it wrote before a wrong line', async () => {
       expect((await runCommand(['import', '-', ...flags], { input: clean })).stdout).to.equal('2\n');
       const { stdout } = await run(['import', '-', '--json'], new FakeTerminal(`${numbered(250)}5\n`));
