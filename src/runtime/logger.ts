@@ -92,7 +92,7 @@ export type LogEvent =
   | 'backup-ready'
   | 'access-changed'
   | 'access-file-invalid'
-  | 'access-file-missing'
+  | 'protection-missing'
   | 'certificate-expires'
   | 'certificates-renewed'
   | 'certificate-not-yet-valid'

@@ -57,7 +57,7 @@ export function reportMissingProtection(replica: ServiceBackend, gaps: Protectio
   const check = (): void => {
     const problem = missingProtection(replica.administration, gaps);
     if (problem !== '' && problem !== reported)
-      logger.error('access-file-missing', `serving no client: ${problem}`);
+      logger.error('protection-missing', `serving no client: ${problem}`);
     reported = problem;
   };
   replica.stateChanged.add(check);

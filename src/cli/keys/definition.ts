@@ -149,8 +149,8 @@ export function lockDefinitions(): CommandDefinition[] {
     ).default(10),
   ];
   const notes = `
-The lock is held until the program and the processes that it starts have ended. The command forwards signals
-to them, and exits with the program's exit code. SYNOD_FENCE in their environment increases with each holder.
+The lock is held until the program and the processes that it starts have ended, except daemons (setsid). The command
+forwards signals to them, and exits with the program's exit code. SYNOD_FENCE in their environment increases with each holder.
 If the lock cannot be renewed, they get SIGTERM and then SIGKILL before it expires, and the exit code is 2.`;
   return [
     {

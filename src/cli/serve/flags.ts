@@ -85,7 +85,7 @@ const serverTlsOptions = (): Option[] => [
 ];
 
 const insecureOption = (): Option =>
-  new Option('--insecure', 'allow listening without TLS on addresses that other machines can reach');
+  new Option('--insecure', 'allow other machines to connect without TLS, or without a certificate');
 
 function parseUrl(text: string): string {
   if (isHttpUrl(text)) return text;

@@ -104,7 +104,7 @@ describe('a protected cluster', () => {
     const gateway = await fetch(`http://${at(3)}/v3/kv/range`, { method: 'POST', body });
     expect(await gateway.text()).to.include(remedy);
     await untilHealth(3, remedy);
-    await running.get(3)!.printed('stderr', /access-file-missing/);
+    await running.get(3)!.printed('stderr', /protection-missing/);
     const status = JSON.parse((await asOperator(1, 'status', '--json')).stdout) as {
       summary: { severity: string; detail: string };
     };
