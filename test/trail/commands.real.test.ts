@@ -385,3 +385,41 @@ describe('the flags of the trail', () => {
     await rejection(startReplica({ trail: { directory: 'trail' } }), OptionsError);
   });
 });
+
+describe('a cluster whose archiving replica has a wrong clock', () => {
+  for (const shiftMs of [-4000, 4000])
+    it(`refuses a time if the archive is ${shiftMs} ms from the trail`, async () => {
+      const environment: Record<string, string> = {};
+      const cluster = await flaggedCluster([], environment);
+      try {
+        const archive = join(cluster.path, 'backups');
+        const at = ['--endpoints', cluster.addresses[1]!];
+        const shift = `const { now } = Date; Date.now = () => now() + ${shiftMs};`;
+        environment['NODE_OPTIONS'] = `--import=data:text/javascript,${encodeURIComponent(shift)}`;
+        await cluster.launch(1, ['--backup-dir', archive, '--backup-archive']);
+        delete environment['NODE_OPTIONS'];
+        await Promise.all([
+          cluster.start([2], ['--trail-dir', join(cluster.path, 'trail')]),
+          cluster.start([3]),
+        ]);
+        const write = async (value: string) =>
+          archivedThrough(archive, (await cluster.client(2).put(put('a', value))).header!.revision);
+        await write('first');
+        await sleep(Math.max(0, shiftMs));
+        await write('good');
+        await sleep(2000);
+        const time = await moment();
+        await sleep(2000);
+        await write('bad');
+        await sleep(Math.max(0, -shiftMs));
+        await cluster.client(2).put(put('b', ''));
+        const { exitCode, stderr } = await until('the archive has that time', hangLimitMs, async () => {
+          const result = await runClient(['undo', 'a', '--to', time, '--archive', archive, '--yes', ...at]);
+          return result.stderr.includes('does not cover') ? undefined : result;
+        });
+        expect([exitCode, stderr.includes('the archive and the trail')], stderr).to.deep.equal([3, true]);
+      } finally {
+        await cluster.close();
+      }
+    });
+});

@@ -4,6 +4,7 @@ import {
   FindRevisionResponse_Problem as Problem,
   TrailServiceService as service,
   type Change,
+  type FindRevisionResponse,
   type ListChangesRequest,
 } from '../../../gen/synod/trail/v1/trail.js';
 import type { Revisions } from '../../backup/archive/changes.js';
@@ -117,4 +118,29 @@ export async function revisionBefore(
   const request = { timeMs: Math.max(0, timeMs - 1) };
   const response = responseOf(await callAnyReplica(service.findRevision, request, flags, terminal), flags);
   return response?.problem === Problem.UNSPECIFIED ? response.revision : undefined;
+}
+
+/** The times of an archive come from the clock of one replica. @throws CommandFailure if the trails contradict its revision at a time */
+export async function checkArchivedTime(
+  timeMs: number,
+  revision: number,
+  flags: ClientFlags,
+  terminal: Terminal,
+): Promise<void> {
+  const ask = async (offsetMs: number): Promise<FindRevisionResponse | undefined> => {
+    const request = { timeMs: Math.max(0, timeMs + offsetMs) };
+    const response = await callAnyReplica(service.findRevision, request, flags, terminal);
+    // The archive must also serve a cluster whose trail is missing or fails.
+    return response instanceof CallError ? undefined : response;
+  };
+  // An archive records a change a little later than a trail.
+  const [earlier, later] = await Promise.all([ask(-2 * clockToleranceMs), ask(clockToleranceMs)]);
+  const isContradicted =
+    [earlier, later].some((response) => response?.problem === Problem.CLOCKS) ||
+    (earlier?.problem === Problem.UNSPECIFIED && earlier.revision > revision) ||
+    (later?.problem === Problem.UNSPECIFIED && later.revision < revision);
+  if (isContradicted)
+    throw refused(
+      `the archive and the trail disagree about ${formatTime(timeMs)} (${localZone()}), so a clock was wrong; name a revision that \`synod history\` shows`,
+    );
 }

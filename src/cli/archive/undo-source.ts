@@ -9,13 +9,13 @@ import { refused } from '../shards/calls.js';
 import type { Terminal } from '../terminal.js';
 import { hasReason, savedStates, type KeyState, type States } from '../../backup/key-states.js';
 import { isTerminating, namespaceKey } from '../../backup/undo/kubernetes.js';
-import { chooseSource, liveHistory } from './live-history.js';
+import { chooseSource, isLive, liveHistory } from './live-history.js';
 import { momentText } from './moment.js';
 import { presentRevision } from './present.js';
 import { undoSteps, type UndoStep } from '../../backup/undo/plan.js';
 import type { Selection } from '../../backup/undo/selection.js';
 import { formatTime } from './time.js';
-import { revisionAt, revisionBefore } from './trail.js';
+import { checkArchivedTime, revisionAt, revisionBefore } from './trail.js';
 
 export interface SourceFlags extends ClientFlags {
   readonly to: Target;
@@ -119,8 +119,10 @@ export async function readUndo(selection: Selection, context: Context): Promise<
   const live = await liveHistory(flags, terminal);
   const source = await chooseSource({ to, archive, history, live, present, isKept }, terminal);
   const { revision, moment } = source;
-  if ('timeMs' in to && moment !== undefined && !flags.json)
-    terminal.note(`that time is ${momentText(moment)}`);
+  if ('timeMs' in to && moment !== undefined) {
+    if (isLive(moment.history, live)) await checkArchivedTime(to.timeMs, revision, flags, terminal);
+    if (!flags.json) terminal.note(`that time is ${momentText(moment)}`);
+  }
   const listAt = (at: number, keysOnly = false): States =>
     selection.list(clerk, { ...limits, revision: at, keysOnly });
   const selected = (change: KeyState): KeyState | undefined =>
