@@ -34,8 +34,8 @@ const savedTtls = (backup: SavedFile): Ttls =>
 
 function applyComparison(ttls: Ttls, frame: Frame, revision: number): void {
   const isPast = frame.through <= revision;
-  const isAfterGap = revision > (frame.leasesExactAfter ?? Infinity);
-  if (frame.hasAllLeases === true && (isPast || isAfterGap)) ttls.clear();
+  // This holds within a gap too: a lease from before it can be one that the cluster has abandoned with its data directories.
+  if (frame.hasAllLeases === true) ttls.clear();
   for (const { id, ttlSeconds } of frame.leases)
     if (ttlSeconds > 0) ttls.set(id, ttlSeconds);
     else if (isPast) ttls.delete(id);

@@ -160,4 +160,15 @@ describe('the users and leases of an archived revision', () => {
     expect(await at(inGap)).to.deep.include({ ttls: '1:60,2:86400', leases: ['2'], hasLeaseGap: true });
     expect(await at(afterGap)).to.deep.include({ ttls: '', leases: [], hasLeaseGap: false });
   });
+
+  it('have no lease without keys in a gap that the cluster lacks after it', async () => {
+    grant('1', 60);
+    await archiveFrame();
+    // A return to older data directories also ends a lease without a record.
+    revoke('1');
+    const inGap = write();
+    startJournal();
+    await archiveFrame();
+    expect(await at(inGap)).to.deep.include({ ttls: '', hasLeaseGap: true });
+  });
 });
