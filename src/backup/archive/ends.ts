@@ -3,6 +3,7 @@
  * number of revisions, so the latest moment that can be restored may not be the latest one that was archived.
  */
 
+import { stat } from 'node:fs/promises';
 import { basename } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Archive } from './archive.js';
@@ -19,10 +20,20 @@ const lastOfEachReplica = <File extends NamedFile>(files: readonly File[]): File
   ...new Map(files.map((file) => [file.owner, file])).values(),
 ];
 
-/** Whether a file ends within a record that no replica is writing. */
-async function isCut(segment: Segment): Promise<boolean> {
-  const status = await segment.files.stat(segment.path).catch(() => undefined);
+/** Whether another replica of the cluster was up to date after a time, and so has all that a file can have had then. */
+const isOvertaken = (cut: Segment, timeMs: number, segments: readonly Segment[]): boolean =>
+  segments.some(
+    ({ owner, opening, frames }) =>
+      owner !== cut.owner &&
+      isOfCluster(cut, opening?.clusterId ?? '') &&
+      frames.some((frame) => frame.isCurrent && frame.timeMs > timeMs + writeLimitMs),
+  );
+
+/** Whether a file ends within a record that no replica is writing, and that no other file makes up for. */
+async function isCut(segment: Segment, segments: readonly Segment[]): Promise<boolean> {
+  const status = await stat(segment.path).catch(() => undefined);
   if (status === undefined || (segment.opening !== undefined && status.size <= segment.bytes)) return false;
+  if (isOvertaken(segment, status.mtimeMs, segments)) return false;
   const isUnchanged = async (): Promise<boolean> => (await readSegment(segment)).bytes === segment.bytes;
   return (await isUnchanged()) && sleep(writeLimitMs).then(isUnchanged);
 }
@@ -31,7 +42,7 @@ async function isCut(segment: Segment): Promise<boolean> {
 export async function cutEnds(segments: readonly Segment[]): Promise<string[]> {
   const problems: string[] = [];
   for (const segment of lastOfEachReplica(segments))
-    if (segment.problem === undefined && (await isCut(segment)))
+    if (segment.problem === undefined && (await isCut(segment, segments)))
       problems.push(
         `${basename(segment.path)}: its end is missing, because it was cut or a write was interrupted`,
       );

@@ -7,6 +7,7 @@ import { errorMessage } from '../../runtime/errors.js';
 import type { Archive } from '../../backup/archive/archive.js';
 import { cutEnds } from '../../backup/archive/ends.js';
 import type { ArchivedHistory } from '../../backup/archive/histories.js';
+import { isOfCluster } from '../../backup/archive/names.js';
 import { defaultBackups } from '../../bootstrap/defaults.js';
 import { LatestStates, type LatestState } from '../../backup/archive/latest.js';
 import { call, type ClientFlags } from '../client.js';
@@ -102,7 +103,9 @@ async function verify(
   const states = await LatestStates.in(archive);
   const history = states.histories.length === 0 ? undefined : chooseHistory(states, flags.history, live);
   const latest = history && (await states.find(history));
-  const problems = [...archive.problems, ...(await cutEnds(archive.segments))];
+  // No replica continues the files of an earlier cluster.
+  const segments = archive.segments.filter((file) => !history || isOfCluster(file, history.clusterId));
+  const problems = [...archive.problems, ...(await cutEnds(segments))];
   if (history === undefined || latest === undefined)
     throw storageFailure(
       [`${directory} has nothing that can be restored`, ...problems.slice(0, 3)].join('; '),

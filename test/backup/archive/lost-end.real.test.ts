@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { cp, readdir, readFile, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { listFiles, suffixes } from '../../../src/backup/archive/names.js';
 import { exitCodes } from '../../../src/cli/errors.js';
 import { put } from '../../api/etcd/etcd-client.js';
@@ -88,6 +89,29 @@ describe('a backup directory that lacks the latest revisions', () => {
     await truncate((await listFiles(path, suffixes.backup))[0]!.path, 100);
     const latest = await restore(directory.path, path, '--at', 'latest');
     expect([latest.exitCode, latest.field('keys')]).to.deep.equal([0, '3']);
+  });
+
+  it('accepts the cut file of a replica that has stopped, once another one has archived later', () => {
+    const archive = join(directory.path, 'shared');
+    const optionsOf = () => ({ backups: { directory: archive, archive: true } });
+    return Groups.with({ groups: 1, replicas: 3, optionsOf }, async (groups) => {
+      const lastFile = async () =>
+        (await listFiles(archive, suffixes.revisions)).findLast(({ owner }) => owner.endsWith('-3-'))?.path;
+      await archivedThrough(archive, (await etcdAt(groups)(1).put(put('early', 'x'))).header!.revision);
+      await eventually('replica 3 has archived', async () => {
+        const path = await lastFile();
+        return path !== undefined && (await listFiles(archive, suffixes.backup)).length === 3;
+      });
+      await groups.stop(1, groups.replicas(1).slice(2));
+      const cut = (await lastFile())!;
+      await truncate(cut, (await readFile(cut)).length - 3);
+      await sleep(1500);
+      await archivedThrough(archive, (await etcdAt(groups)(1).put(put('late', 'x'))).header!.revision);
+      const latest = await restore(directory.path, archive, '--at', 'latest');
+      expect([latest.exitCode, latest.field('keys')], latest.stderr).to.deep.equal([0, '2']);
+      for (const verb of ['list', 'verify'])
+        expect((await runCommandLine(['backup', verb, archive])).exitCode).to.equal(0);
+    });
   });
 
   it('is behind the cluster once the archive has stopped, unless --max-age allows that', () => {
