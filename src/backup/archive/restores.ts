@@ -96,7 +96,8 @@ function canJoin(
   if (ofGroup(members.group).some(({ peersHash }) => peersHash !== hashOf(members.peers))) return false;
   if (!hasMember(records, members)) return true;
   // The other members can have been restored from copies. A cluster that archives has had them.
-  if (members.group <= rootGroup && archive.highestRevision >= lastSerialOf(records)) return false;
+  const hasChild = archive.histories.some(({ parentId }) => moment.history.names.has(parentId));
+  if (members.group <= rootGroup && hasChild) return false;
   const savedGroups = moment.file.layout?.groups.map(({ number }) => number) ?? [];
   const groups = members.group === 0 ? [0] : savedGroups;
   return groups.map(ofGroup).some((restored) => restored.length < (restored[0]?.memberCount ?? 1));
