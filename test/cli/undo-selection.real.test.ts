@@ -136,6 +136,7 @@ describe('the keys of synod undo', () => {
       const lease = '/registry/leases/kube-system/kube-controller-manager';
       const to = await putAndDelete(client, ['/registry/namespaces/shop']);
       const restore = () => undo(groups, '--kubernetes-namespace', 'shop', '--to', to, '--yes');
+      await client.put(put(lease, ''));
       const manager = { isRunning: true };
       const renew = async () => {
         while (manager.isRunning) await client.put(put(lease, ''));

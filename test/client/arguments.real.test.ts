@@ -130,8 +130,8 @@ describe('the arguments of a clerk', () => {
         inner.transaction({ then: [], else: [js({ delete: { prefix: 'a', end: 'b' } })] }),
       'transaction.if[0].op': () =>
         inner.transaction({ if: [js({ key: 'k', version: 1, op: '<' })], then: [] }),
-      'transaction.then[0].ifLeased': () =>
-        clerk.transaction({ then: [{ put: 'k', value: '', ifLeased: 'keep' }] }),
+      'transaction.then[0].ignoreLease': () =>
+        clerk.transaction({ then: [js({ put: 'k', value: '', ignoreLease: true })] }),
     };
     for (const [name, call] of Object.entries(calls))
       expect((await rejection(call(), ClerkError)).message).to.include(`${name} is unknown`);
