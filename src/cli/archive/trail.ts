@@ -94,7 +94,7 @@ export async function revisionAt(timeMs: number, flags: ClientFlags, terminal: T
       return response.revision;
     case Problem.DELAY:
       throw refused(
-        `a change can have been applied before or after ${time}, because of an outage or a wrong clock; ${byRevision}`,
+        `a change can have been applied before or after ${time}, because of an outage, a member that was down, or a wrong clock; ${byRevision}`,
       );
     case Problem.GAP:
       throw refused(`the trail has a gap at ${time}, or begins later; ${advice}`);
