@@ -168,6 +168,7 @@ describe('the users and leases of an archived revision', () => {
     revoke('1');
     const inGap = write();
     startJournal();
+    write();
     await archiveFrame();
     expect(await at(inGap)).to.deep.include({ ttls: '', hasLeaseGap: true });
   });
