@@ -17,9 +17,9 @@ describe('a restore whose other members have used a copy of the archive', () => 
   it('is not joined again once its cluster has archived, also at a low revision', async () => {
     const pathOf = (name: string) => join(directory.path, name);
     const backups = { directory: pathOf('backups'), archive: true };
-    await Groups.with({ groups: 1, optionsOf: () => ({ backups }) }, () =>
-      archivedThrough(backups.directory, 1),
-    );
+    await Groups.with({ groups: 1, optionsOf: () => ({ backups }) }, async () => {
+      await archivedThrough(backups.directory, 1);
+    });
     await cp(backups.directory, pathOf('copy'), { recursive: true });
     const addresses = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
     const peers = addresses.map((address, index) => ({ id: index + 1, address: peerAddressOf(address) }));
