@@ -9,6 +9,7 @@ import { EtcdDatabase } from '../../../src/etcd-data/database.js';
 import { withFile } from '../../../src/etcd-data/file.js';
 import { peerAddressOf } from '../../../src/server/addresses.js';
 import { EtcdClient, failure, put, range } from '../../api/etcd/etcd-client.js';
+import { archivedThrough } from '../../backup/archive/archived-cluster.js';
 import { freePorts } from '../../support/free-ports.js';
 import { runClient } from '../../support/run-client.js';
 import { hangLimitMs } from '../../support/run-settings.js';
@@ -284,20 +285,18 @@ describe('a protected cluster', () => {
         '--replicas',
         '1',
       ]);
-    const untilRestorable = (token?: string) => async (key: string) => {
+    const archivedPut = async (key: string, token?: string) => {
       const { header } = await callAt(at(1), token)(KVService.put, put(key, 'value'));
-      await until(
-        `${key} is archived`,
-        hangLimitMs,
-        async () => (await restore(key, header!.revision)).exit === 0 || undefined,
-      );
+      await archivedThrough(pathOf('backups'), header!.revision);
       return header!.revision;
     };
     await startAlone(backups);
-    const before = await untilRestorable()('before');
+    // A write before the archiver has begun has uncertain users.
+    await archivedThrough(pathOf('backups'), 1);
+    const before = await archivedPut('before');
     await startAlone([...backups, ...access]);
     await untilMarked(1);
-    await untilRestorable('operator-token')('after');
+    await archivedPut('after', 'operator-token');
     expect((await restore('again', before)).stderr).to.include('--access FILE');
   });
 
