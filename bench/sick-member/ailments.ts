@@ -39,6 +39,11 @@ export const ailments: Readonly<Record<string, Ailment>> = {
     title: 'Loses a fifth of its packets',
     begin: ({ network, host }) => network.losePackets(host, 0.2),
   },
+  mtu: {
+    title: 'Loses all packets above 1,450 bytes',
+    valueBytes: 4000,
+    begin: ({ network, host }) => network.loseLargePackets(host, 1450),
+  },
   link: {
     title: '2 Mbit/s under 400 kB/s of puts',
     valueBytes: 4000,

@@ -17,6 +17,7 @@ interface Links {
   readonly counts: { retransmitted: number };
   isBlocked(from: string, to: string): boolean;
   losesPacket(link: DirectedLink): boolean;
+  isTooLarge(link: DirectedLink, message: unknown): boolean;
   /** Whether messages pass in both directions. */
   isConnected(one: string, other: string): boolean;
 }
@@ -89,13 +90,16 @@ export class Connection {
     return true;
   }
 
-  /** Draws how long a message waits for a lost packet: its own, or an earlier one, whose retransmission it then shares. */
-  drawStallMs(link: DirectedLink): number {
+  /**
+   * Draws how long a message waits for a lost packet: its own, or an earlier one, whose retransmission it then shares. The wait is
+   * infinite for a packet that is too large for the link.
+   */
+  drawStallMs(link: DirectedLink, message: unknown): number {
     const { network, time, caller } = this.#options;
     const remainingMs = (this.#stalledUntilMs.get(link.from) ?? 0) - time.nowMs;
     if (remainingMs > 0) return remainingMs;
     const { silenceMs } = connectionLimits;
-    let stallMs = 0;
+    let stallMs = network.isTooLarge(link, message) ? Infinity : 0;
     while (stallMs <= silenceMs && network.losesPacket(link)) stallMs = 2 * stallMs + firstRetransmissionMs;
     if (stallMs === 0) return 0;
     network.counts.retransmitted += 1;

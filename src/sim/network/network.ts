@@ -1,4 +1,5 @@
 import type { Progress } from '../../rpc/call.js';
+import { estimatedBytes } from '../../runtime/bytes.js';
 import type { Random } from '../../runtime/random.js';
 import type { SimulatedProcess } from '../core/process.js';
 import type { Recording } from '../core/recording.js';
@@ -51,6 +52,8 @@ export class Network {
   readonly #bandwidths = new Map<string, Map<string, Bandwidth>>();
   /** The share of its packets that a host loses. */
   readonly #packetLossRates = new Map<string, number>();
+  /** The size of the largest packet that passes from and to a host. */
+  readonly #packetLimitsBytes = new Map<string, number>();
   /** By host. */
   readonly #distancesMs = new Map<string, number>();
   /** By message name. */
@@ -133,6 +136,18 @@ export class Network {
     this.#packetLossRates.set(host, rate);
   }
 
+  /** Drops all longer packets from and to a host, as a path with a wrong MTU does, until the returned function is called. */
+  loseLargePackets(host: string, limitBytes: number): () => void {
+    this.#packetLimitsBytes.set(host, limitBytes);
+    return () => void this.#packetLimitsBytes.delete(host);
+  }
+
+  /** Whether a message needs a packet that the link never carries. */
+  isTooLarge({ from, to }: DirectedLink, message: unknown): boolean {
+    const limitBytes = this.#packetLimitsBytes.get(from) ?? this.#packetLimitsBytes.get(to);
+    return limitBytes !== undefined && estimatedBytes(message) > limitBytes;
+  }
+
   /** Draws whether a packet on a link is lost. */
   losesPacket({ from, to }: DirectedLink): boolean {
     const rate = this.#packetLossRates.get(from) ?? this.#packetLossRates.get(to);
@@ -180,12 +195,12 @@ export class Network {
     connection?: Connection,
   ): void {
     const fault = this.#messageFaults.get(link.name);
-    const waitMs = this.#transmissionMs(link, message) + (connection?.drawStallMs(link) ?? 0);
+    const waitMs = this.#transmissionMs(link, message) + (connection?.drawStallMs(link, message) ?? 0);
     const delayMs = this.#delayMs() + (fault?.extraDelayMs ?? 0) + waitMs;
     const isLost = this.#options.random.between(0, 1) < this.#conditions.lossRate || fault?.isLost === true;
     this.#record(link, () => (isLost ? 'lost' : delayMs.toFixed(3)), message);
     this.recording?.add({ kind: 'sent', id: arrive, link, message });
-    if (isLost || target === undefined) this.counts.lost += 1;
+    if (isLost || target === undefined || delayMs === Infinity) this.counts.lost += 1;
     else this.#carry(link, target, delayMs, this.recording?.onArrival(arrive, arrive) ?? arrive, connection);
   }
 
@@ -200,6 +215,7 @@ export class Network {
   ): void {
     this.send(link, message, target, arrive, connection);
     if (this.#options.random.between(0, 1) >= this.#conditions.duplicationRate) return;
+    if (this.isTooLarge(link, message)) return;
     this.counts.duplicated += 1;
     const delayMs = this.#delayMs() + this.#delayMs();
     this.#record(link, () => `again ${delayMs.toFixed(3)}`, '');

@@ -154,15 +154,15 @@ class SimulatedStream<Message> {
       network.recording?.add({ kind: 'sent', id: frame, link: from.link, message: frame.message });
     }
     const { lossRate, delayLimitMs } = network.conditions;
-    const { delayMs, draw, isLost } = network.drawStreamDelivery(
-      from.link,
-      'message' in frame ? frame.message : 'end',
-    );
+    const content = 'message' in frame ? frame.message : 'end';
+    const { delayMs, draw, isLost } = network.drawStreamDelivery(from.link, content);
     if (draw < lossRate * (loss === 'stream' ? 1 : streamBreakShare)) this.#break(delayLimitMs);
     else if ('message' in frame && (isLost || draw < lossRate)) network.counts.lost += 1;
     else {
+      const stallMs = connection.drawStallMs(from.link, content);
+      if (stallMs === Infinity) return;
       to.inFlight.push(frame);
-      this.#carry(from, to, delayMs + connection.drawStallMs(from.link), connection);
+      this.#carry(from, to, delayMs + stallMs, connection);
     }
   }
 

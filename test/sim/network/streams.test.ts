@@ -29,4 +29,25 @@ describe('a simulated stream', () => {
     await simulation.settle();
     expect(received).to.deep.equal([1, 2]);
   });
+
+  it('breaks at a message that is too large for the link, and delivers nothing from there on', async () => {
+    const simulation = new BareSimulation();
+    const { network } = simulation;
+    const callee = simulation.process('two');
+    const received: string[] = [];
+    const stream = remoteDuplex<string>({
+      network,
+      from: 'one',
+      to: 'two',
+      name: 'words',
+      caller: simulation.process(),
+      callee: () => callee,
+      accept: () => ({ onMessage: (message) => void received.push(message), onEnd: () => undefined }),
+      loss: 'stream',
+    })({ onMessage: () => undefined, onEnd: () => void received.push('end') });
+    network.loseLargePackets('two', 1450);
+    for (const message of ['before', 'x'.repeat(2000), 'after']) stream.send(message);
+    await simulation.settle();
+    expect(received).to.deep.equal(['before', 'end']);
+  });
 });

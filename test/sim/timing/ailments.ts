@@ -62,6 +62,12 @@ export const packetLossAfterDelays: Ailment = {
   },
 };
 
+export const largePacketLoss: Ailment = {
+  name: 'loses all packets above 1,450 bytes',
+  begin: (cluster, id) => void cluster.simulation.network.loseLargePackets(cluster.machine(id).host, 1450),
+  putBytesPerSecond: 400_000,
+};
+
 export const narrowLink: Ailment = {
   name: 'has 2 Mbit/s for 400 kB/s of puts',
   begin: (cluster, id) => {

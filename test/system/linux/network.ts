@@ -56,8 +56,17 @@ export class RoutedHosts {
 
   /** Drops a share of the packets from and to a host at random. It needs iptables. */
   losePackets(host: number, share: number): void {
+    this.#filter(host, `-m statistic --mode random --probability ${share}`);
+  }
+
+  /** Drops all longer packets from and to a host without notice, as a path with a wrong MTU does. It needs iptables. */
+  loseLargePackets(host: number, limitBytes: number): void {
+    this.#filter(host, `-m length ! --length 0:${limitBytes}`);
+  }
+
+  #filter(host: number, match: string): void {
     for (const direction of ['-i', '-o']) {
-      const rule = `-A FORWARD ${direction} to${host} -m statistic --mode random --probability ${share} -j DROP`;
+      const rule = `-A FORWARD ${direction} to${host} ${match} -j DROP`;
       run('nsenter', '--net=/run/netns/router', 'iptables-legacy', ...rule.split(' '));
     }
   }
