@@ -302,6 +302,34 @@ tests:
         eval_time: 20m
         exp_samples:
           - { labels: '{alertname="SynodStatesDiffer"}', value: 1 }
+  - name: a replica that has diverged and stopped
+    interval: 1m
+    input_series:
+      - series: 'synod_peer_diverged{job="synod",instance="a",peer="3"}'
+        values: '0x9 1x10'
+      - series: 'synod_peer_diverged{job="synod",instance="b",peer="3"}'
+        values: '0x9 1x10'
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="SynodStatesDiffer"}', value: 1 }
+  - name: a voter that is in contact, but stays behind
+    interval: 1m
+    input_series:
+      - { series: 'synod_voters{job="synod",instance="a"}', values: '3x20' }
+      - { series: 'synod_voters_in_contact{job="synod",instance="a"}', values: '3x20' }
+      - { series: 'synod_voters_current{job="synod",instance="a"}', values: '2x20' }
+      - { series: 'synod_serving{job="synod",instance="a"}', values: '1x20' }
+      - { series: 'synod_voters{job="synod",instance="behind"}', values: '3x20' }
+      - { series: 'synod_voters_current{job="synod",instance="behind"}', values: '3x20' }
+      - { series: 'synod_serving{job="synod",instance="behind"}', values: '0x20' }
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="SynodNoFailureTolerated"}', value: 1 }
+          - { labels: '{alertname="SynodReplicaNotServing"}', value: 1 }
   - name: an old certificate
     interval: 1m
     input_series:

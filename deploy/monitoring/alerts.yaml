@@ -12,12 +12,13 @@ groups:
       - alert: SynodNoFailureTolerated
         expr: |
           max by (job) (synod_voters_in_contact - floor((synod_voters > 2) / 2)) == 1
+          or max by (job) (synod_voters_current - floor((synod_voters > 2) / 2) and synod_serving == 1) == 1
           or max by (job) (synod_has_backup) == 0
         for: 5m
         labels: { severity: critical }
         annotations:
           summary: 'One more failure will make {{ $labels.job }} unavailable.'
-          description: Start the missing replica, or replace it with synod member replace.
+          description: synod status names the replica that is missing or behind. Start or repair it, or replace it with synod member replace.
       - alert: SynodTwoVoters
         expr: max by (job) (synod_voters) == 2
         for: 10m
@@ -183,12 +184,17 @@ groups:
           summary: '{{ $labels.instance }} is running out of heap memory.'
           description: Delete keys, or raise --max-old-space-size in NODE_OPTIONS.
       - alert: SynodStatesDiffer
-        expr: increase(synod_digest_checks_total{result="mismatch"}[1h]) > 0
+        # A replica that differs from a majority exits before a scrape, so its peers report it. Without a majority, all keep running.
+        expr: max by (job, peer) (synod_peer_diverged) == 1 or increase(synod_digest_checks_total{result="mismatch"}[1h]) > 0
         for: 0m
         labels: { severity: critical }
         annotations:
-          summary: 'The state of {{ $labels.instance }} does not match that of a majority.'
-          description: Stop writing, and copy all data directories before any repair.
+          summary: >-
+            The state of {{ if $labels.peer }}replica {{ $labels.peer }} of {{ $labels.job }}{{ else }}{{ $labels.instance }}{{ end }}
+            does not match that of a majority.
+          description: >-
+            If the replica has stopped, check the memory and the disk of its machine, and start it once with --rebuild.
+            Otherwise stop writing, and copy all data directories before any repair.
       - alert: SynodLeasesHeld
         expr: max by (job) (synod_leases_held) == 1
         for: 15m

@@ -49,6 +49,7 @@ import { memoryPlanOf, newState, newTrail, registryOf } from './opening.js';
 import { PendingRenewals } from './leases/pending-renewals.js';
 import { actingReplica, precedenceOf } from './engine/precedence.js';
 import { countNewQuotas } from './quota-counting.js';
+import { LagMeter } from './health/lag.js';
 import { ReadProbe } from './health/read-probe.js';
 import type { CommonLink, ReplicaOptions, ReplicaSettings } from './replica-options.js';
 import type { RequestQueue } from './queue/request-queue.js';
@@ -103,6 +104,7 @@ export class Replica<Opened extends Engine = Engine> {
   readonly #state: KeyValueStateMachine;
   readonly #voteGuard = new VoteGuard();
   readonly #divergenceDetector: DivergenceDetector;
+  readonly #lagMeter = new LagMeter();
   readonly #admission: VotingAdmission;
   readonly #snapshots: SnapshotManager;
   readonly #leaseExpiry: LeaseExpiry;
@@ -116,6 +118,8 @@ export class Replica<Opened extends Engine = Engine> {
   #isSuspended = false;
   #hasState = false;
   #isRemoved = false;
+  /** Informs the peers of a divergence, because this replica exits before anyone can ask it. */
+  #lastHellos: Promise<void> | undefined;
 
   /**
    * Recovers a replica from its data directory. The replica sends no messages before `start`.
@@ -539,6 +543,8 @@ export class Replica<Opened extends Engine = Engine> {
       slowMembers: this.engine.slowMembers ?? [],
       log: this.engine.log,
       helloProtocol: this.helloProtocol,
+      behindMs: (peer) => this.#behindMs(peer),
+      holdsStateVersion: this.#settings.holdStateVersion === true,
       serving: this.serving,
       inContact: this.registry.activeReplicas(this.helloProtocol.contactLimitMs),
       directory: this.#settings.directory,
@@ -589,6 +595,7 @@ export class Replica<Opened extends Engine = Engine> {
     await snapshotsClosed;
     if (this.trail !== undefined) await this.trail.close();
     await this.#settings.directory?.stateFiles.close();
+    if (this.#lastHellos !== undefined) await this.#lastHellos;
   }
 
   /** Why this replica does not fully participate; empty if it does. */
@@ -638,9 +645,17 @@ export class Replica<Opened extends Engine = Engine> {
       : this.helloProtocol.lastHello(id)?.isDiskFull === true;
   }
 
+  #behindMs(peer: ReplicaId): number {
+    const run = this.helloProtocol.runOf(peer);
+    if (run === undefined) return 0;
+    const applied = this.helloProtocol.lastHello(peer)?.applied;
+    return this.#lagMeter.behindMs(applied, run.firstHelloMs, this.#settings.clock.now());
+  }
+
   readonly #precedence = (): number => precedenceOf(this.registry, this.engine);
 
   #onHello(peer: ReplicaId, hello: Hello, askedMs: number | undefined): void {
+    this.#lagMeter.record(this.engine.log.applied, this.#settings.clock.now());
     this.#leaseExpiry.onReport(peer, hello.leases, askedMs);
     this.#membership.onHello(peer, hello);
     if (hello.lastSlot !== undefined) this.engine.log.catchUpWith(peer, hello.lastSlot);
@@ -657,6 +672,8 @@ export class Replica<Opened extends Engine = Engine> {
       return;
     }
     logger.error('state-diverged', 'state differs from that of a majority', { slot });
+    // A checkpoint can be reached in the middle of applying a slot, when no Hello must be created.
+    this.#lastHellos = Promise.resolve().then(() => this.helloProtocol.announce());
     Promise.resolve(directory?.quarantine.set(slot)).then(
       () => this.fail(divergedError(slot)),
       (error: unknown) => this.fail(error),
@@ -667,6 +684,7 @@ export class Replica<Opened extends Engine = Engine> {
     return ownHello(this.#settings, this.registry, this.#state, this.engine.log, {
       engine: this.#engineName,
       checkpoint: this.#divergenceDetector.latest,
+      hasDiverged: this.#divergenceDetector.hasDiverged,
       lostVoters: this.#membership.lostVoters,
       handover: this.handover.request,
       disk: this.diskHealth.report,

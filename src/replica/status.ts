@@ -35,6 +35,10 @@ export interface PeerStatus {
   readonly unreachableReason: string;
   /** The likely cause if a majority of the voters finds the replica slow. */
   readonly slowCause?: string | undefined;
+  /** Present if it is in contact, but has lacked a slot of this replica for longer than usual: that time. */
+  readonly behindMs?: number | undefined;
+  /** True if it has stopped because its state differs from that of a majority, until it starts again. */
+  readonly diverged?: boolean | undefined;
 }
 
 /** The members that decide; all others are learners. */
@@ -97,6 +101,8 @@ export interface ReplicaStatus {
   readonly nextClientId: number;
   readonly keyCount: number;
   readonly stateVersion: number;
+  /** Whether the replica keeps the cluster from raising the state version. */
+  readonly holdsStateVersion?: boolean | undefined;
   readonly peers: readonly PeerStatus[];
   /** Undefined for an engine whose view service names the servers. */
   readonly voters: VotersStatus | undefined;
@@ -135,7 +141,10 @@ export interface StatusSources {
   readonly leader: LeaderStatus | undefined;
   readonly slowMembers: readonly SlowMemberStatus[];
   readonly log: Pick<ReplicatedLog<unknown>, 'lastSlot' | 'applied' | 'status'>;
-  readonly helloProtocol: Pick<HelloProtocol, 'lastHello' | 'unreachableReason'>;
+  readonly helloProtocol: Pick<HelloProtocol, 'lastHello' | 'runOf' | 'unreachableReason'>;
+  /** Returns 0 for a peer that keeps up. */
+  readonly behindMs: (peer: ReplicaId) => number;
+  readonly holdsStateVersion: boolean;
   readonly serving: boolean;
   readonly inContact: readonly ReplicaId[];
   readonly directory: DataDirectory | undefined;
@@ -164,6 +173,7 @@ export function replicaStatus(sources: StatusSources): ReplicaStatus {
     nextClientId: state.sessions.nextClientId,
     keyCount: state.store.size,
     stateVersion: state.stateVersion,
+    holdsStateVersion: sources.holdsStateVersion,
     peers: registry.members.map(({ id, address }) => peerStatus(sources, id, address)),
     voters: votersStatus(state.membership),
     refusals: registry.refusals,
@@ -206,7 +216,7 @@ function storageStatus({ log, snapshots, stateFiles: { current } }: DataDirector
 }
 
 function peerStatus(
-  { registry, log, helloProtocol, inContact, slowMembers }: StatusSources,
+  { registry, log, helloProtocol, inContact, slowMembers, behindMs }: StatusSources,
   id: ReplicaId,
   peerAddress: string,
 ): PeerStatus {
@@ -215,6 +225,7 @@ function peerStatus(
   const hello = helloProtocol.lastHello(id);
   const peerUrls = registry.urlsOf(id);
   const slowMember = slowMembers.find((member) => member.id === id);
+  const lagMs = inContact.includes(id) ? behindMs(id) : 0;
   return {
     id,
     address: registry.clientAddresses.get(id),
@@ -229,5 +240,7 @@ function peerStatus(
     refusal: peer.refusal,
     unreachableReason: helloProtocol.unreachableReason(id),
     ...(slowMember && { slowCause: slowMember.cause }),
+    ...(lagMs > 0 && { behindMs: lagMs }),
+    ...(helloProtocol.runOf(id)?.hasDiverged === true && { diverged: true }),
   };
 }

@@ -70,6 +70,7 @@ export const statusToWire = (
     queue: { commands: log.queuedCommands, bytes: log.queuedBytes },
     keyCount: status.keyCount,
     stateVersion: status.stateVersion,
+    holdsStateVersion: status.holdsStateVersion,
     peers: status.peers.map(peerToWire),
     instances: [...log.open],
     refusals: {

@@ -62,6 +62,11 @@ export class DivergenceDetector {
     return (this.#disputed ?? -1) > (this.#agreed?.slot ?? -1) ? this.#disputed : undefined;
   }
 
+  /** Whether a majority shares another digest than this replica. */
+  get hasDiverged(): boolean {
+    return this.#hasDiverged;
+  }
+
   recordOwn(checkpoint: Checkpoint): void {
     this.#latest = checkpoint;
     this.#record(this.#options.me, checkpoint);

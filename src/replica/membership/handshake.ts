@@ -78,6 +78,8 @@ export interface Hello extends ClusterIdentity {
   readonly stateVersion: number;
   /** The sender's latest checkpoint. */
   readonly checkpoint: Checkpoint | undefined;
+  /** The sender stops, because its state differs from that of a majority (R13). */
+  readonly hasDiverged?: boolean | undefined;
   readonly reportedPeers: readonly ReportedPeer[];
   readonly isDiskFull: boolean;
   /** Absent if the sender has not waited for its disk, or is of a release that does not report it. */
@@ -145,6 +147,14 @@ interface HelloFailure {
   receivedHellos: number;
 }
 
+/** What the Hellos of a peer have shown since its latest start. */
+export interface PeerRun {
+  readonly bootCounter: number;
+  readonly firstHelloMs: number;
+  /** Stays true for the whole run, because an earlier Hello can arrive after the one that reports it. */
+  readonly hasDiverged: boolean;
+}
+
 export interface HelloProtocolOptions {
   readonly registry: PeerRegistry;
   readonly links: ReadonlyMap<ReplicaId, HelloLink>;
@@ -171,6 +181,7 @@ export class HelloProtocol {
   readonly exchanged = new Listeners<[peer: ReplicaId, roundTripMs: number | undefined]>();
   readonly #options: HelloProtocolOptions;
   readonly #lastHellos = new Map<ReplicaId, Hello>();
+  readonly #runs = new Map<ReplicaId, PeerRun>();
   readonly #failures = new Map<ReplicaId, HelloFailure>();
   /** Cancels the delay after a failed Hello. */
   readonly #retryWaits = new Map<ReplicaId, AbortController>();
@@ -233,6 +244,20 @@ export class HelloProtocol {
 
   lastHello(peer: ReplicaId): Hello | undefined {
     return this.#lastHellos.get(peer);
+  }
+
+  runOf(peer: ReplicaId): PeerRun | undefined {
+    return this.#runs.get(peer);
+  }
+
+  /** Sends each peer a Hello at once, also after `close`. Resolves when all have responded or timed out. */
+  async announce(): Promise<void> {
+    const { links, registry, ownHello } = this.#options;
+    const hello = ownHello();
+    const options = { timeoutMs: this.contactLimitMs };
+    await Promise.allSettled(
+      [...links].map(async ([peer, link]) => link.hello(registry.envelope(peer, hello), options)),
+    );
   }
 
   /** The address and the cause, if a peer keeps sending Hellos but answers none; otherwise empty. */
@@ -333,6 +358,7 @@ export class HelloProtocol {
     }
     this.#greeted.delete(peer);
     this.#lastHellos.delete(peer);
+    this.#runs.delete(peer);
     this.#failures.delete(peer);
   }
 
@@ -363,12 +389,20 @@ export class HelloProtocol {
     registry.suggestAddresses('hello', body.reachedMembers);
     if (body.clientAddress !== undefined) registry.clientAddresses.set(header.from, body.clientAddress);
     this.#lastHellos.set(header.from, body);
+    this.#recordRun({ header, body });
     const unrecorded = registry.unrecordedIncarnation(header.from);
     if (unrecorded !== undefined) {
       await recordPeer(header.from, unrecorded);
       registry.markRecorded(header.from);
     }
     onHello(header.from, body, askedMs);
+  }
+
+  #recordRun({ header: { from, bootCounter }, body: { hasDiverged = false } }: Envelope<Hello>): void {
+    const run = this.#runs.get(from);
+    if (run === undefined || bootCounter > run.bootCounter)
+      this.#runs.set(from, { bootCounter, firstHelloMs: this.#options.clock.now(), hasDiverged });
+    else if (hasDiverged && bootCounter === run.bootCounter) this.#runs.set(from, { ...run, hasDiverged });
   }
 
   /** All members that this replica knows may have been replaced while it was away (R21). */

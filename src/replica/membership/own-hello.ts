@@ -20,7 +20,7 @@ export const ownHello = (
   registry: PeerRegistry,
   state: KeyValueStateMachine,
   { lastSlot, applied }: Pick<Hello, 'lastSlot' | 'applied'>,
-  parts: Pick<Hello, 'engine' | 'checkpoint' | 'lostVoters' | 'leases' | 'handover' | 'disk'>,
+  parts: Pick<Hello, 'engine' | 'checkpoint' | 'lostVoters' | 'leases' | 'handover' | 'disk' | 'hasDiverged'>,
 ): Hello => ({
   engine: parts.engine,
   checkpoint: parts.checkpoint,
@@ -28,6 +28,7 @@ export const ownHello = (
   leases: parts.leases,
   handover: parts.handover,
   disk: parts.disk,
+  ...(parts.hasDiverged === true && { hasDiverged: true }),
   clientAddress: registry.clientAddresses.get(registry.me),
   members: settings.members,
   sessionParameters: settings.sessionParameters,

@@ -160,6 +160,7 @@ export class SnapshotManager {
       return `replica ${registry.me} has no state yet`;
     }
     if (this.#options.diskHealth.isWithdrawn) return `the disk of replica ${registry.me} hangs`;
+    if (divergenceDetector.hasDiverged) return `the state of replica ${registry.me} has diverged`;
     const { disputed } = divergenceDetector;
     if (disputed === undefined) return undefined;
     return `the replicas differ at slot ${disputed}, and no majority shares the state of replica ${registry.me}`;

@@ -132,6 +132,7 @@ function clusterMetrics({
   const ofPeers = (read: (peer: PeerStatus) => number | boolean | undefined) =>
     peers.filter((peer) => peer.id !== id).map((peer) => [{ peer: peer.id }, read(peer)] as const);
   const reached = voters?.ids.filter((voter) => peers.some((peer) => peer.id === voter && peer.inContact));
+  const current = reached?.filter((voter) => peers.every((peer) => peer.id !== voter || !peer.behindMs));
   const behindSlots = Math.max(0, ...peers.map(({ applied = -1 }) => applied - (log.applied ?? -1)));
   return [
     gauge('synod_serving', 'Whether the replica can serve clients.', serving),
@@ -157,6 +158,11 @@ function clusterMetrics({
     ),
     gauge('synod_voters', 'Number of voting members.', voters?.ids.length),
     gauge('synod_voters_in_contact', 'Number of reachable voters, including this replica.', reached?.length),
+    gauge(
+      'synod_voters_current',
+      'Number of reachable voters that keep up with this replica.',
+      current?.length,
+    ),
     gauge('synod_voters_settled', 'Whether the last membership change has completed.', voters?.isSettled),
     gauge('synod_behind_slots', 'Number of slots this replica lags behind its peers.', behindSlots),
     gauge(
@@ -165,6 +171,11 @@ function clusterMetrics({
       peers
         .filter((peer) => peer.id !== id)
         .map(({ id: peer, slowCause = '' }) => [{ peer, cause: slowCause }, slowCause !== ''] as const),
+    ),
+    gauge(
+      'synod_peer_diverged',
+      'Whether the peer has stopped because its state differs from that of a majority.',
+      ofPeers((peer) => peer.diverged === true),
     ),
     gauge(
       'synod_peer_in_contact',

@@ -8,6 +8,7 @@ import { importStepToWire } from '../../../src/state/codec/administration-wire.j
 import type { ImportAction } from '../../../src/state/import/steps.js';
 import { EtcdClient, failure, put, remove } from '../../api/etcd/etcd-client.js';
 import { runCommand } from '../processes/command.js';
+import { faultyMemory, fragileKey } from '../processes/faulty-memory.js';
 import { hangLimitMs } from '../../support/run-settings.js';
 import { until } from '../../support/until.js';
 import { callAt } from '../../support/users.js';
@@ -385,23 +386,16 @@ describe("The shipped alerts and etcd's, with Prometheus and real causes", funct
     return { clusters: [await lab.startCluster(1, flags)], cause: () => issue('7') };
   });
 
-  fires(['StatesDiffer'], 'the memory of one of two replicas changes a key', async () => {
-    const fault = `const { toString } = Buffer.prototype;
-      Buffer.prototype.toString = function (encoding, start, end) {
-        const text = toString.call(this, encoding, start, end);
-        return encoding === 'latin1' && end !== undefined ? text.replace('intact', 'intacu') : text;
-      };`;
-    writeFileSync(join(lab.directory, 'fault.cjs'), fault);
-    const members = await lab.startCluster(2, [], {
-      NODE_OPTIONS: `--require ${join(lab.directory, 'fault.cjs')}`,
+  // Of three, the faulty one exits before a scrape.
+  for (const size of [2, 3])
+    fires(['StatesDiffer'], `the memory of one of ${size} replicas changes a key`, async () => {
+      const members = await lab.startCluster(size, [], faultyMemory(lab.directory));
+      const cause = async () => {
+        await write(members[1]!, fragileKey, 'value');
+        keepWriting(members[1]!, 0);
+      };
+      return { clusters: [members], cause };
     });
-    const cause = async () => {
-      // A value would not do, because it is hashed from the bytes of its batch.
-      await write(members[1]!, 'intact key', 'value');
-      keepWriting(members[1]!, 0);
-    };
-    return { clusters: [members], cause };
-  });
 
   fires(
     ['HeapAlmostFull'],

@@ -127,7 +127,14 @@ export interface GetStatusResponse {
    * Hash of the access file that applies. Absent without one, and in version 0.7.0 and
    * earlier.
    */
-  accessHash?: string | undefined;
+  accessHash?:
+    | string
+    | undefined;
+  /**
+   * Whether the replica runs with --hold-state-version. Absent in version 0.7.0 and
+   * earlier.
+   */
+  holdsStateVersion?: boolean | undefined;
 }
 
 /** Move is the state of a move from or to etcd. */
@@ -344,6 +351,18 @@ export interface Peer {
    * is then "cpu", "load" or "network".
    */
   slowCause: string;
+  /**
+   * Present if the peer is in contact, and has lacked a slot that this replica has
+   * applied for more than 5 s: that time.
+   */
+  behindMs?:
+    | number
+    | undefined;
+  /**
+   * True if the peer has stopped because its state differs from that of a majority,
+   * until it starts again.
+   */
+  diverged?: boolean | undefined;
 }
 
 export interface Instance {
@@ -449,6 +468,7 @@ function createBaseGetStatusResponse(): GetStatusResponse {
     trial: undefined,
     move: undefined,
     accessHash: undefined,
+    holdsStateVersion: undefined,
   };
 }
 
@@ -555,6 +575,9 @@ export const GetStatusResponse: MessageFns<GetStatusResponse> = {
     }
     if (message.accessHash !== undefined) {
       writer.uint32(298).string(message.accessHash);
+    }
+    if (message.holdsStateVersion !== undefined) {
+      writer.uint32(304).bool(message.holdsStateVersion);
     }
     return writer;
   },
@@ -842,6 +865,14 @@ export const GetStatusResponse: MessageFns<GetStatusResponse> = {
             }
 
             message.accessHash = reader.string();
+            continue;
+          }
+          case 38: {
+            if (tag !== 304) {
+              break;
+            }
+
+            message.holdsStateVersion = reader.bool();
             continue;
           }
         }
@@ -2004,6 +2035,8 @@ function createBasePeer(): Peer {
     inContact: false,
     unreachableReason: "",
     slowCause: "",
+    behindMs: undefined,
+    diverged: undefined,
   };
 }
 
@@ -2044,6 +2077,12 @@ export const Peer: MessageFns<Peer> = {
     }
     if (message.slowCause !== "") {
       writer.uint32(98).string(message.slowCause);
+    }
+    if (message.behindMs !== undefined) {
+      writer.uint32(104).uint64(message.behindMs);
+    }
+    if (message.diverged !== undefined) {
+      writer.uint32(112).bool(message.diverged);
     }
     return writer;
   },
@@ -2155,6 +2194,22 @@ export const Peer: MessageFns<Peer> = {
             }
 
             message.slowCause = reader.string();
+            continue;
+          }
+          case 13: {
+            if (tag !== 104) {
+              break;
+            }
+
+            message.behindMs = longToNumber(reader.uint64());
+            continue;
+          }
+          case 14: {
+            if (tag !== 112) {
+              break;
+            }
+
+            message.diverged = reader.bool();
             continue;
           }
         }

@@ -206,6 +206,8 @@ export interface Hello {
   diskWaitMs: number;
   /** An operation on the sender's disk does not complete. */
   diskHanging: boolean;
+  /** The sender stops, because its state differs from that of a majority. */
+  diverged?: boolean | undefined;
 }
 
 /** RequestLimits contains the limits of a request of the etcd API. */
@@ -1086,6 +1088,7 @@ function createBaseHello(): Hello {
     keepsHistory: false,
     diskWaitMs: 0,
     diskHanging: false,
+    diverged: undefined,
   };
 }
 
@@ -1175,6 +1178,9 @@ export const Hello: MessageFns<Hello> = {
     }
     if (message.diskHanging !== false) {
       writer.uint32(216).bool(message.diskHanging);
+    }
+    if (message.diverged !== undefined) {
+      writer.uint32(224).bool(message.diverged);
     }
     return writer;
   },
@@ -1416,6 +1422,14 @@ export const Hello: MessageFns<Hello> = {
             }
 
             message.diskHanging = reader.bool();
+            continue;
+          }
+          case 28: {
+            if (tag !== 224) {
+              break;
+            }
+
+            message.diverged = reader.bool();
             continue;
           }
         }
