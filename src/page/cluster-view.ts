@@ -20,11 +20,11 @@ const reportOf = ({ status }: Answer): ReachableStatus => reachableStatus(status
 const levels = { ok: 'ok', warning: 'warn', critical: 'bad' } as const;
 
 function headlineOf(
-  { state, severity, headline, tolerance, detail }: Summary,
+  { state, severity, headline, tolerance, detail, upgrade }: Summary,
   seenFrom: number | undefined,
 ): Headline {
   const [, text = detail, command] = /^(.*) `([^`]+)`$/s.exec(detail) ?? [];
-  const common = { level: levels[severity], tolerance, command };
+  const common = { level: levels[severity], tolerance, command, upgrade };
   // A replica cannot distinguish its own isolation from the failure of the others.
   return state === 'no-majority' && seenFrom !== undefined
     ? { ...common, sentence: `Replica ${seenFrom} cannot reach a majority and is not serving.`, advice: text }
@@ -55,6 +55,7 @@ function conditionOf(
     return isRunning(member, all) ? ['impaired', 'unreachable from here'] : ['down', 'not responding'];
   if (hasHangingDisk(member)) return ['impaired', 'disk hangs'];
   if (hasFullDisk(member)) return ['impaired', 'disk full'];
+  if (member.behindMs > 0) return ['impaired', 'behind'];
   if (isCatchingUp(report)) return ['impaired', 'catching up'];
   if (!report.serving)
     return [

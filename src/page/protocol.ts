@@ -12,6 +12,8 @@ export interface Headline {
   readonly tolerance: string;
   readonly advice: string;
   readonly command?: string | undefined;
+  /** Describes an unfinished upgrade. */
+  readonly upgrade?: string | undefined;
 }
 
 /** The first slot behind each part of a log. */

@@ -17,6 +17,8 @@ export interface Finding {
     | 'cut-off'
     | 'disk-full'
     | 'catching-up'
+    | 'behind'
+    | 'diverged'
     | 'trouble'
     | 'link-cut'
     | 'peer-services-open'
@@ -27,7 +29,7 @@ export interface Finding {
 }
 
 /** `replica 1`, or `replicas 1, 2 and 3`. */
-export function nameReplicas(members: readonly MemberState[]): string {
+export function nameReplicas(members: readonly Pick<MemberState, 'id'>[]): string {
   const ids = members.map(({ id }) => id);
   const last = ids.pop() ?? '';
   return ids.length === 0 ? `replica ${last}` : `replicas ${ids.join(', ')} and ${last}`;
@@ -94,6 +96,15 @@ function replacementAdvice(
   return `Replica ${successor.id} has taken its address. To complete the replacement, run: ${command}`;
 }
 
+/** Such a member would otherwise look as if a restart helped. */
+const diverged: Check = (members) => {
+  const found = members.find(({ hasDiverged }) => hasDiverged);
+  if (found === undefined) return undefined;
+  const fact = `Replica ${found.id} has stopped, because its state differs from that of a majority.`;
+  const advice = 'Check the memory and the disk of its machine, then start it once with `--rebuild`.';
+  return { state: 'diverged', detail: `${fact} ${advice}` };
+};
+
 const down: Check = (members, all) => {
   const found = members.filter((member) => !isRunning(member, all));
   const [first] = found;
@@ -142,6 +153,18 @@ export const diskHangs: Check = (members) => {
   const report = members.find(hasHangingDisk)?.report;
   const advice = 'Repair the disk; the replica then recovers without a restart.';
   return report && { state: 'trouble', detail: `Replica ${report.id}: ${report.trouble}. ${advice}` };
+};
+
+/** Nothing shows that a catch-up will end once it has taken more than a few seconds. */
+const behind: Check = (members) => {
+  const found = members.find(({ behindMs }) => behindMs > 0);
+  if (found === undefined) return undefined;
+  const { id, behindMs, report } = found;
+  const reason = report === undefined || isUntroubled(report) ? '' : `: ${report.trouble}`;
+  const fact = `Replica ${id} has been behind the others for ${formatSilence(behindMs)}${reason}.`;
+  const advice =
+    'If it does not catch up, check its disk, the speed of its network, and whether large packets reach it (MTU).';
+  return { state: 'behind', detail: `${fact} ${advice}` };
 };
 
 /** Such a replica may look as if it were catching up, but it can fall further behind for as long as the load lasts. */
@@ -221,12 +244,14 @@ export function worstFinding(all: readonly MemberState[]): Finding | undefined {
   for (const isVoter of [true, false]) {
     const members = all.filter((member) => member.isVoter === isVoter);
     for (const check of [
+      diverged,
       oneWay,
       down,
       unreachable,
       diskHangs,
       cutOff,
       diskFull,
+      behind,
       slowReads,
       trouble,
       linkCut,

@@ -14,6 +14,10 @@ export interface MemberState {
   readonly report: ReachableStatus | undefined;
   /** Time since any other replica received a message from it; null if none has. */
   readonly silentMs: number | null;
+  /** Time for which it has lacked a slot of a replica that it reaches; 0 if it keeps up. */
+  readonly behindMs: number;
+  /** Whether it has announced that it stops, because its state differs from that of a majority. */
+  readonly hasDiverged: boolean;
 }
 
 /** The answers, one for each replica even if several endpoints lead to it. */
@@ -49,6 +53,8 @@ export function membersOf(statuses: readonly EndpointStatus[]): MemberState[] {
         isNextVoter: nextVoters.includes(id),
         report,
         silentMs: silences.length === 0 ? null : Math.min(...silences),
+        behindMs: Math.max(0, ...asPeer.map(({ behindMs }) => behindMs)),
+        hasDiverged: report === undefined && asPeer.some(({ diverged }) => diverged),
       };
     });
 }
@@ -87,6 +93,10 @@ const laggingSlots = 256;
 export const isCatchingUp = ({ applied, peers, trouble }: ReachableStatus): boolean =>
   trouble.includes('fetches a snapshot') ||
   peers.some((peer) => (peer.applied ?? -1) - (applied ?? -1) > laggingSlots);
+
+/** Whether a member lacks slots, by its own report or by that of a peer. It could not complete a write in place of another. */
+export const isBehind = ({ report, behindMs }: Pick<MemberState, 'report' | 'behindMs'>): boolean =>
+  behindMs > 0 || (report !== undefined && isCatchingUp(report));
 
 export const hasSlowReads = ({ report }: Pick<MemberState, 'report'>): boolean =>
   report?.trouble.startsWith('linearizable reads take longer') === true;

@@ -40,6 +40,8 @@ const peerReport = (peer: Peer) => ({
   refusal: peer.refusal,
   unreachableReason: peer.unreachableReason,
   slowCause: peer.slowCause,
+  behindMs: peer.behindMs ?? 0,
+  diverged: peer.diverged ?? false,
 });
 
 const storageReport = (storage: Storage) => ({
@@ -86,6 +88,7 @@ export function reachableStatus(endpoint: string, message: GetStatusResponse) {
     queuedBytes: queue?.bytes ?? 0,
     keys: message.keyCountHidden === true ? null : message.keyCount,
     stateVersion: message.stateVersion,
+    holdsStateVersion: message.holdsStateVersion ?? false,
     peers: message.peers.map(peerReport),
     refusals: message.refusals ?? Refusals.decode(new Uint8Array()),
     storage: storage ? storageReport(storage) : null,

@@ -15,7 +15,7 @@ import {
   areLinked,
   hasFullDisk,
   hasHangingDisk,
-  isCatchingUp,
+  isBehind,
   membersOf,
   newestOf,
   type MemberState,
@@ -23,6 +23,7 @@ import {
 import { moveFinding } from './move.js';
 import { majorityOf, mayFail } from './quorum.js';
 import type { EndpointStatus, ReachableStatus } from './report.js';
+import { upgradeText } from './upgrade.js';
 
 type Outage =
   | 'no-answer'
@@ -44,6 +45,8 @@ export interface Summary {
   readonly tolerance: string;
   /** The worst problem, and what to do. Commands are in backticks. */
   readonly detail: string;
+  /** Mixed releases, and a held state version with what it turns off. Empty unless an upgrade is unfinished. */
+  readonly upgrade: string;
   /** Number of voters that serve. */
   readonly serving: number;
   /** Number of voters; 2 with the engine primary-backup. */
@@ -64,10 +67,15 @@ const outage = (state: Summary['state'], voters: number, detail: string, headlin
   headline,
   tolerance: '',
   detail,
+  upgrade: '',
   serving: 0,
   voters,
   mayFail: 0,
 });
+
+/** Whether the cluster cannot execute writes now. One that a move has closed to clients can, so it has no outage. */
+export const isOutage = ({ severity, state }: Summary): boolean =>
+  severity === 'critical' || state === 'electing';
 
 const numerals = ['zero', 'one', 'two', 'three', 'four', 'five', 'six', 'seven'];
 
@@ -159,20 +167,27 @@ function lostMajority(
   return `${fact} Restart ${choice}${nameReplicas(missing)} with ${directories}, or restore the network. No acknowledged write is lost.`;
 }
 
-const serves = ({ report }: MemberState): boolean =>
-  report?.serving === true && !hasFullDisk({ report }) && !isCatchingUp(report);
+const serves = (member: MemberState): boolean =>
+  member.report?.serving === true && !hasFullDisk(member) && !isBehind(member);
 
-/** A replica that lacks a leader or a majority, or that only rejects or delays its clients, can still vote; one with any other trouble may not. */
+/** A replica that lacks a leader or a majority, or that only rejects its clients, can still vote; one with any other trouble may not. */
 const canVote = ({ report }: MemberState): boolean =>
   report !== undefined &&
   !hasFullDisk({ report }) &&
   (isUntroubled(report) ||
-    /^no (leader|contact)|^the backup directory|^the audit trail|^closed to clients|^an access file|^client certificates protect|^this group waits|fetches a snapshot|linearizable read/.test(
+    /^no (leader|contact)|^the backup directory|^the audit trail|^closed to clients|^an access file|^client certificates protect|^this group waits|^no linearizable read/.test(
       report.trouble,
     ));
 
 const toleratedFailures = (voters: readonly MemberState[]): number =>
-  Math.max(0, mayFail(voters.filter(canVote), majorityOf(voters.length), areLinked));
+  Math.max(
+    0,
+    mayFail(
+      voters.filter(canVote).filter((voter) => !isBehind(voter)),
+      majorityOf(voters.length),
+      areLinked,
+    ),
+  );
 
 function summarizeService(members: readonly MemberState[], newest: ReachableStatus): Summary {
   const voters = members.filter(({ isVoter }) => isVoter);
@@ -181,10 +196,9 @@ function summarizeService(members: readonly MemberState[], newest: ReachableStat
   // A change needs a majority of the former voters, and one of the new voters (R18).
   const tolerated = Math.min(toleratedFailures(voters), toleratedFailures(nextVoters));
   const reports = members.flatMap(({ report }) => report ?? []);
-  const { state, detail } = withMove(
-    worstFinding(members) ?? withoutFinding(members, newest),
-    moveFinding(reports),
-  );
+  const upgrade = upgradeText(reports);
+  const condition = worstFinding(members) ?? withoutFinding(members, newest);
+  const { state, detail } = withNextStep(condition, moveFinding(reports), upgrade);
   const isClosed = reports.some((report) => report.serving && isClosedToClients(report));
   const activity = isClosed ? 'running, closed to clients' : 'serving';
   const isUnknown = voters.some((voter) => voter.report === undefined && isRunning(voter, members));
@@ -195,6 +209,7 @@ function summarizeService(members: readonly MemberState[], newest: ReachableStat
     headline: `${isUnknown ? 'At least ' : ''}${serving} of ${voters.length} ${replicas} ${serving === 1 ? 'is' : 'are'} ${activity}.`,
     tolerance: isUnknown ? '' : toleranceText(tolerated, voters.length < 3),
     detail,
+    upgrade,
     serving,
     voters: voters.length,
     mayFail: tolerated,
@@ -212,12 +227,13 @@ function withoutFinding(members: readonly MemberState[], { voters }: ReachableSt
   return { state: 'healthy', detail: learners.length === 0 ? '' : `Not voting: ${nameReplicas(learners)}.` };
 }
 
-/** A move always has a next step, which no other finding hides. */
-function withMove({ state, detail }: Condition, move: Finding | undefined): Condition {
+/** A move and an upgrade always have a next step, which no other finding hides. */
+function withNextStep({ state, detail }: Condition, move: Finding | undefined, upgrade: string): Condition {
   if (move !== undefined) {
     const isHarmless = harmlessStates.includes(state);
     return { state: isHarmless ? move.state : state, detail: `${move.detail} ${detail}`.trim() };
   }
+  if (upgrade !== '') return { state, detail };
   if (state === 'healthy') return { state, detail: `${nothingToDo} ${detail}`.trim() };
   return { state, detail: state === 'catching-up' ? `${detail} ${nothingToDo}` : detail };
 }
@@ -238,7 +254,9 @@ function summarizeView(answers: readonly ReachableStatus[]): Summary {
         : 'No backup can take over.';
     return outage('no-primary', 2, `${fact}${reason}. ${outlook}`);
   }
+  const upgrade = upgradeText(answers);
   const degraded = {
+    upgrade,
     severity: 'warning',
     tolerance: toleranceText(0, false),
     voters: 2,
@@ -265,7 +283,7 @@ function summarizeView(answers: readonly ReachableStatus[]): Summary {
         state: 'healthy',
         severity: 'ok',
         tolerance: toleranceText(1, true),
-        detail: nothingToDo,
+        detail: upgrade === '' ? nothingToDo : '',
         mayFail: 1,
       }
     : { ...both, state: 'trouble', detail: `Server ${troubled.address}: ${troubled.trouble}.` };

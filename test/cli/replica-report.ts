@@ -14,6 +14,8 @@ export const peerReport = (id: number, changes: Partial<PeerReport> = {}): PeerR
   refusal: '',
   unreachableReason: '',
   slowCause: '',
+  behindMs: 0,
+  diverged: false,
   ...changes,
 });
 
@@ -30,7 +32,8 @@ export const replicaReport = (id: number, changes: Partial<ReachableStatus> = {}
   incarnation: 'abc',
   version: '0.5.0',
   commit: '0123abcd',
-  maxStateVersion: 17,
+  maxStateVersion: 1,
+  holdsStateVersion: false,
   min: 42,
   max: 43,
   applied: 42,

@@ -83,7 +83,7 @@ describe('Commands with --view-service', () => {
 
   it('report that there is no view yet', async () => {
     view.setAnswer({});
-    expect(await run('status')).to.deep.equal({ ...nothingPrinted, stdout: 'no view yet\n' });
+    expect(await run('status')).to.deep.equal({ ...nothingPrinted, exitCode: 2, stdout: 'no view yet\n' });
     expect(JSON.parse((await run('status', '--json')).stdout)).to.deep.include({
       view: {
         viewService: view.address,

@@ -25,7 +25,8 @@ describe('the page and the status during a move', function () {
         await call(ImportServiceService.apply, { step });
       }
       async function expectTexts(headline: string, step: string): Promise<void> {
-        const { stdout } = await new RunningCommand(['status', '--endpoints', address]).exited;
+        const { exit, stdout } = await new RunningCommand(['status', '--endpoints', address]).exited;
+        expect(exit, stdout).to.equal(0);
         expect(stdout.replaceAll(/\s+/g, ' ')).to.include(headline).and.include(step);
         expect(stdout.includes('serving'), stdout).to.equal(headline === serving);
         await shows(tab.page, '.headline p', step.replaceAll('`', ''));

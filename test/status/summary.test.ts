@@ -1,8 +1,9 @@
 import { expect } from 'chai';
 import { unjoinedText } from '../../src/replica/shards/local-group.js';
+import { stateVersions } from '../../src/state/versions.js';
 import { mayFail } from '../../src/status/quorum.js';
 import type { ReachableStatus } from '../../src/status/report.js';
-import { summarize } from '../../src/status/summary.js';
+import { isOutage, summarize } from '../../src/status/summary.js';
 import { peerReport, replicaReport } from '../cli/replica-report.js';
 
 const storage = {
@@ -104,7 +105,7 @@ const cases: [name: string, answers: ReachableStatus[], start: string][] = [
         3: { ...slowReads, applied: 0, peers: [1, 2, 3].map((id) => peerReport(id, { applied: 1000 })) },
       },
     }),
-    'warning: 2 of 3 replicas are serving. The cluster can tolerate one failure. Replica 3: linearizable reads take longer',
+    'warning: 2 of 3 replicas are serving. The cluster cannot tolerate another failure. Replica 3: linearizable reads take longer',
   ],
   [
     'slow reads at all replicas',
@@ -202,7 +203,32 @@ const cases: [name: string, answers: ReachableStatus[], start: string][] = [
   [
     'a voter that catches up',
     cluster({ each: { 2: { peers: [1, 2, 3].map((id) => peerReport(id, { applied: 9000 })) } } }),
-    'ok: 2 of 3 replicas are serving. The cluster can tolerate one failure. Replica 2 is catching up.',
+    'ok: 2 of 3 replicas are serving. The cluster cannot tolerate another failure. Replica 2 is catching up.',
+  ],
+  [
+    'a catch-up that does not end',
+    cluster({
+      each: {
+        1: { peers: [peerReport(1), peerReport(2, { behindMs: 42_000 }), peerReport(3)] },
+        2: { peers: [1, 2, 3].map((id) => peerReport(id, { applied: 9000 })) },
+      },
+    }),
+    'warning: 2 of 3 replicas are serving. The cluster cannot tolerate another failure. Replica 2 has been behind the others for 42 s.',
+  ],
+  [
+    'a voter that is stuck a single slot behind, and has not noticed',
+    cluster({ each: { 1: { peers: [peerReport(1), peerReport(2, { behindMs: 6000 }), peerReport(3)] } } }),
+    'warning: 2 of 3 replicas are serving. The cluster cannot tolerate another failure. Replica 2 has been behind the others for 6 s.',
+  ],
+  [
+    'a diverged voter, whose last Hello has reached only one peer',
+    cluster({
+      down: [3],
+      each: {
+        1: { peers: [peerReport(1), peerReport(2), peerReport(3, { inContact: false, diverged: true })] },
+      },
+    }),
+    'warning: 2 of 3 replicas are serving. The cluster cannot tolerate another failure. Replica 3 has stopped, because its state differs',
   ],
   [
     'a trial of an older release',
@@ -274,6 +300,7 @@ describe('the summary of a cluster', () => {
         const summary = summarize(cluster({ all }));
         expect(summary.detail).to.match(step);
         expect([summary.severity, summary.mayFail]).to.deep.equal([severity, 1]);
+        expect(isOutage(summary)).to.equal(false);
         expect(summary.headline.includes('serving')).to.equal(all.trouble === undefined);
         const degraded = summarize(cluster({ all, down: [3] }));
         expect(degraded.detail).to.match(step).and.include('`synod member replace 3`');
@@ -287,6 +314,56 @@ describe('the summary of a cluster', () => {
         summarize(cluster({ all: { ...inPhase('holding'), applied: 5 }, each })).detail;
       expect(detailOf({ 2: { ...inPhase('none'), applied: 6 } })).to.equal('No action is needed.');
       expect(detailOf({ 2: { move: null, applied: 6 } })).to.include('--confirm');
+    });
+  });
+
+  it('is an outage exactly if no write can succeed', () => {
+    for (const [name, answers, start] of cases)
+      expect(isOutage(summarize(answers)), name).to.equal(/^critical|election/.test(start));
+  });
+
+  describe('during an upgrade', () => {
+    const old = { version: '0.7.0', maxStateVersion: 17, stateVersion: 17 };
+    const upgraded = { version: '0.8.0', maxStateVersion: 18, stateVersion: 17 };
+    const holding = { ...upgraded, holdsStateVersion: true };
+
+    it('names the releases, and what the older one holds back', () => {
+      const { severity, detail, upgrade } = summarize(cluster({ all: upgraded, each: { 3: old } }));
+      expect([severity, detail]).to.deep.equal(['ok', '']);
+      expect(upgrade)
+        .to.include('The releases differ: 0.8.0 on replicas 1 and 2, 0.7.0 on replica 3.')
+        .and.include('State version 17 is active until all members run a release that supports 18.')
+        .and.include('access file');
+    });
+
+    it('names the replicas that hold the state version, also beside a problem', () => {
+      const { detail, upgrade } = summarize(cluster({ all: upgraded, down: [3], each: { 2: holding } }));
+      expect(detail).to.include('Replica 3 has not responded');
+      expect(upgrade)
+        .to.match(/^State version 17 is active until you restart replica 2 without `--hold-state-version`/)
+        .and.include('access file')
+        .and.not.include('audit trail');
+    });
+
+    it('says what each state version turns on', () => {
+      const texts = Array.from({ length: stateVersions.maximum - 1 }, (_, index) => {
+        const all = { ...holding, stateVersion: index + 1, maxStateVersion: index + 2 };
+        return summarize(cluster({ all })).upgrade;
+      });
+      for (const text of texts) expect(text).to.match(/ Not available yet: \w.*\.$/);
+    });
+
+    it('says nothing if the flag holds nothing back', () => {
+      const { detail, upgrade } = summarize(cluster({ all: { ...holding, stateVersion: 18 } }));
+      expect([detail, upgrade]).to.deep.equal(['No action is needed.', '']);
+    });
+
+    it('names only the releases of primary-backup, which never raises its version', () => {
+      const { upgrade } = summarize([
+        { ...server(1), ...old },
+        { ...server(2), ...upgraded },
+      ]);
+      expect(upgrade).to.equal('The releases differ: 0.7.0 on 127.0.0.1:7101, 0.8.0 on 127.0.0.1:7102.');
     });
   });
 

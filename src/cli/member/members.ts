@@ -18,6 +18,8 @@ export interface MemberReport {
   readonly lastHeardMsAgo: number | null;
   /** Slots that it has not applied; null if that is not known. */
   readonly behindSlots: number | null;
+  /** Time for which it has lacked a slot although it is in contact; 0 if it keeps up. */
+  readonly behindMs: number;
   /** The address and the cause, if its messages arrive but calls to it keep failing; otherwise empty. */
   readonly unreachableReason: string;
 }
@@ -61,6 +63,7 @@ function memberOf(
     applied: appliedThere,
     unreachableReason,
     inContact,
+    behindMs,
   }: PeerReport,
 ): MemberReport {
   const isObserver = id === observer;
@@ -73,6 +76,7 @@ function memberOf(
     inContact: isObserver || inContact || (lastHeardMsAgo ?? Infinity) <= silentAfterMs,
     lastHeardMsAgo: isObserver ? 0 : lastHeardMsAgo,
     behindSlots: isUnknown ? null : Math.max(0, (applied ?? -1) - (appliedThere ?? -1)),
+    behindMs,
     unreachableReason,
   };
 }
@@ -102,11 +106,15 @@ export function namesOf(ids: readonly number[]): string {
 const countInContact = ({ members }: MembersReport, ids: readonly number[]): number =>
   members.filter(({ id, inContact }) => ids.includes(id) && inContact).length;
 
+/** A voter that stays behind could not complete a write in place of another. */
+const countCurrent = ({ members }: MembersReport, ids: readonly number[]): number =>
+  members.filter(({ id, inContact, behindMs }) => ids.includes(id) && inContact && behindMs === 0).length;
+
 export const votersInContact = (report: MembersReport): number => countInContact(report, report.ids);
 
 /** The voters that can lose fewer members. A change needs a majority of the former voters, and one of the new voters (R18). */
 function weakerVoters(report: MembersReport): readonly number[] {
-  const spareOf = (ids: readonly number[]): number => countInContact(report, ids) - majorityOf(ids.length);
+  const spareOf = (ids: readonly number[]): number => countCurrent(report, ids) - majorityOf(ids.length);
   const former = listedVoters(report);
   return spareOf(report.ids) < spareOf(former) ? report.ids : former;
 }
@@ -119,8 +127,9 @@ export function toleranceText(report: MembersReport): string {
   const inContact = countInContact(report, ids);
   const voters = counted(count, 'voter');
   if (inContact < majority) return `${voters}: only ${inContact} reachable, ${majority} required`;
-  const spare = inContact - majority;
-  if (spare === 0) return `${voters}: tolerates no ${inContact < count ? 'further ' : ''}failure`;
+  const current = countCurrent(report, ids);
+  const spare = current - majority;
+  if (spare <= 0) return `${voters}: tolerates no ${current < count ? 'further ' : ''}failure`;
   return `${voters}: tolerates ${counted(spare, 'failure')}${count % 2 === 0 ? `, the same as ${count - 1}` : ''}`;
 }
 

@@ -3,7 +3,7 @@ import { clientCredentials } from '../credentials.js';
 import { CommandFailure, exitCodes, type ExitCode } from '../errors.js';
 import type { ClientFlags } from '../client.js';
 import { printJson, type Terminal } from '../terminal.js';
-import { nothingToDo, summarize } from '../../status/summary.js';
+import { isOutage, nothingToDo, summarize } from '../../status/summary.js';
 import { Surveyor, type Survey } from '../../status/survey.js';
 import { lineWidth, wrap } from '../layout.js';
 import { groupNotes, type GroupNotes } from '../shards/balance.js';
@@ -28,6 +28,7 @@ const watchTimeoutMs = 2000;
 
 /**
  * Prints the status of all members, or with `--view-service` the view and the status of its servers.
+ * Without `--watch`, the exit code shows whether the cluster is available.
  * @throws CommandFailure if no endpoint answers, or the view service does not; never for these with `--watch`
  */
 export async function statusCommand(flags: StatusFlags, terminal: Terminal): Promise<ExitCode> {
@@ -42,22 +43,24 @@ export async function statusCommand(flags: StatusFlags, terminal: Terminal): Pro
     return { view: report, ...(await surveyor.survey(servers, options)) };
   };
   try {
-    if (watch)
+    if (watch) {
       await watchStatus(
         () => fetchCluster().then((status) => frameOf(status, wide), failureFrame),
         json,
         terminal,
       );
-    else {
-      const status = await fetchCluster();
-      const endpoints = status.replicas
-        .flatMap((replica) => (replica.reachable ? replica.endpoint : []))
-        .slice(0, 1);
-      const notes =
-        json || viewService !== undefined ? undefined : await groupNotes({ ...flags, endpoints }, terminal);
-      printOnce(status, notes, flags, terminal);
+      return exitCodes.done;
     }
-    return exitCodes.done;
+    const status = await fetchCluster();
+    const endpoints = status.replicas
+      .flatMap((replica) => (replica.reachable ? replica.endpoint : []))
+      .slice(0, 1);
+    const notes =
+      json || viewService !== undefined ? undefined : await groupNotes({ ...flags, endpoints }, terminal);
+    printOnce(status, notes, flags, terminal);
+    return isOutage(summarize([...status.replicas, ...status.discovered]))
+      ? exitCodes.unreachable
+      : exitCodes.done;
   } finally {
     surveyor.close();
   }
@@ -86,6 +89,7 @@ function frameOf(status: ClusterStatus, isWide: boolean, notes?: GroupNotes): Fr
   const { warnings = [] } = notes ?? {};
   const details =
     summary.detail === nothingToDo && warnings.length > 0 ? warnings : [summary.detail, ...warnings];
+  const texts = [sentence, ...details, summary.upgrade, ...restorableLines(all)];
   const fit = (line: string) => (isWide ? [printable(line)] : wrap(printable(line), lineWidth, '  '));
   const table = isWide
     ? statusTable(all).trimEnd().split('\n')
@@ -96,13 +100,14 @@ function frameOf(status: ClusterStatus, isWide: boolean, notes?: GroupNotes): Fr
       ...(notes === undefined ? [] : [notes.heading, '']),
       ...(all.length === 0
         ? []
-        : [sentence, ...details, ...restorableLines(all), ''].flatMap((text) => wrap(printable(text)))),
+        : [...texts.filter((text) => text !== ''), ''].flatMap((text) => wrap(printable(text)))),
       ...(view === undefined ? [] : fit(viewLine(view))),
       ...(all.length === 0 ? [] : table),
       ...(view === undefined ? [] : viewProblems(view).flatMap(fit)),
     ],
     situation: JSON.stringify([
       summary.state,
+      summary.upgrade,
       sentence,
       all.map((one) => one.reachable && [one.serving, one.leader?.id, one.view?.viewNumber]),
     ]),

@@ -32,7 +32,7 @@ export function overviewLines(statuses: readonly EndpointStatus[]): string[] {
       String(member.id),
       member.report?.endpoint ?? member.address ?? none,
       roleOf(member, members),
-      ...stateCells(member.report),
+      ...stateCells(member.report, member.behindMs),
     ]),
     ...others.map((status) =>
       status.reachable
@@ -58,16 +58,17 @@ function roleOf(member: MemberState, members: readonly MemberState[]): string {
   return member === leaderOf(members) ? 'leader' : 'voter';
 }
 
-function stateCells(report: ReachableStatus | undefined): string[] {
+function stateCells(report: ReachableStatus | undefined, behindMs = 0): string[] {
   if (report === undefined) return ['unreachable', none, none, none];
   const { applied, keys, storage } = report;
   const size = storage === null ? 'memory' : formatSize(storage.logBytes + storage.snapshotBytes);
-  return [stateOf(report), String(applied ?? none), String(keys ?? none), size];
+  return [stateOf(report, behindMs), String(applied ?? none), String(keys ?? none), size];
 }
 
-function stateOf(report: ReachableStatus): string {
+function stateOf(report: ReachableStatus, behindMs: number): string {
   if (hasHangingDisk({ report })) return 'disk hangs';
   if (hasFullDisk({ report })) return 'disk full';
+  if (behindMs > 0) return 'behind';
   if (isCatchingUp(report)) return 'catching up';
   if (!report.serving) return 'not serving';
   return isClosedToClients(report) ? 'closed' : 'serving';

@@ -99,7 +99,7 @@ const withCode = (text: string): ComponentChildren =>
   text.split('`').map((part, index) => (index % 2 === 0 ? part : <code key={index}>{part}</code>));
 
 export function HeadlineView({ connection, act }: { connection: Connection; act: Act }) {
-  const { level, sentence, tolerance, advice, command } = headlineOf(connection);
+  const { level, sentence, tolerance, advice, command, upgrade = '' } = headlineOf(connection);
   return (
     <div class={`headline ${level}`}>
       {connection.kind === 'live' && connection.frame.members.length > 0 && (
@@ -114,6 +114,7 @@ export function HeadlineView({ connection, act }: { connection: Connection; act:
         <span>{withCode(advice)}</span>
         {command !== undefined && <Command text={command} />}
         {remedyOf(connection, act)}
+        {upgrade !== '' && <span>{withCode(upgrade)}</span>}
       </p>
     </div>
   );

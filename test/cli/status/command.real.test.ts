@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { exitCodes } from '../../../src/cli/errors.js';
 import { overviewLines } from '../../../src/cli/status/overview.js';
 import type { Survey } from '../../../src/status/survey.js';
 import { startLocalCluster, type LocalCluster } from '../../support/local-cluster.js';
@@ -82,5 +83,18 @@ describe('synod status', () => {
     expect(stdout.split('\n').filter((line) => line.length > 80 || line.includes('\u001b'))).to.deep.equal(
       [],
     );
+  });
+
+  it('fails once the majority is lost, and still prints the status', async () => {
+    await cluster.replicas[1]!.close();
+    const ask = (...flags: string[]) => runClient(['status', '--endpoints', cluster.endpoints[2]!, ...flags]);
+    const { exitCode } = await until('the majority is missed', hangLimitMs, async () => {
+      const result = await ask();
+      return result.stdout.startsWith('The cluster is unavailable.\nOnly 1 of 3') ? result : undefined;
+    });
+    expect(exitCode).to.equal(exitCodes.unreachable);
+    const json = await ask('--json');
+    expect(json.exitCode).to.equal(exitCodes.unreachable);
+    expect(JSON.parse(json.stdout)).to.have.nested.property('summary.state', 'no-majority');
   });
 });

@@ -52,8 +52,9 @@ describe('a store that outgrows one group', () => {
     const atRoot = (...words: string[]) => synod(...words, '--endpoints', root.addresses.join());
     const leaderOf = ({ addresses }: FlaggedCluster) =>
       until('the group has a leader', hangLimitMs, async () => {
-        const status = await synod('status', '--json', '--endpoints', addresses.join());
-        const { replicas } = JSON.parse(status) as { replicas: { leader?: { id: number } | null }[] };
+        const { exitCode, stdout } = await runClient(['status', '--json', '--endpoints', addresses.join()]);
+        if (exitCode !== 0) return undefined;
+        const { replicas } = JSON.parse(stdout) as { replicas: { leader?: { id: number } | null }[] };
         return replicas.every(({ leader }) => leader) ? replicas[0]!.leader!.id : undefined;
       });
     const acknowledged: string[] = [];

@@ -1,4 +1,5 @@
 import { KVService } from '../../../gen/etcdserverpb/rpc.js';
+import type { EngineName } from '../../../src/replica/engine/engine.js';
 import type { OmnipaxosEngine } from '../../../src/replica/engine/omnipaxos-engine.js';
 import { formatBallot } from '../../../src/replicated-log/ballot.js';
 import { changeDistanceSlots } from '../../../src/replicated-log/membership.js';
@@ -82,9 +83,10 @@ export async function healthyCluster(
   replicaCount: number,
   seed: number,
   prepare: (cluster: SimulatedCluster) => void = () => undefined,
+  engine: EngineName = 'omnipaxos',
 ): Promise<SimulatedCluster> {
   const cluster = new SimulatedCluster({
-    engine: 'omnipaxos',
+    engine,
     seed,
     replicaCount,
     network: { delayLimitMs: 0.5 },

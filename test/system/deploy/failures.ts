@@ -49,7 +49,7 @@ export const failures: readonly Rule[] = [
   ),
   ...inSection(
     'Lost majority',
-    { command: 'status', before: 'lose_disk 2 && lose_disk 3', untilShown },
+    { command: 'status', before: 'lose_disk 2 && lose_disk 3', exitCode: 2, untilShown },
     { command: 'member salvage', on: [1], untilShown },
     { command: /stop|^mv/, on: [1] },
     { command: 'restore', before: 'configure', on: all, replace: { '--id 1': '--id $MACHINE' } },

@@ -41,7 +41,8 @@ async function statusOf({ addresses }: DevCluster): Promise<readonly Status[]> {
     '--endpoints',
     addresses.join(','),
   ]);
-  if (exitCode !== 0) throw new Error(`synod status exited with ${exitCode}: ${stderr}`);
+  // An election gives the code 2, but no error.
+  if (stderr !== '') throw new Error(`synod status exited with ${exitCode}: ${stderr}`);
   return (JSON.parse(stdout) as { readonly replicas: readonly Status[] }).replicas;
 }
 

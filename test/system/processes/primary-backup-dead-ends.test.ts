@@ -43,7 +43,7 @@ describe('A dead end of primary/backup', () => {
       return stdout.split('\n').includes(`server ${server}: ${trouble}`) || undefined;
     });
     const { exitCode, stdout } = await runClient(['status', '--wide', '--view-service', viewService]);
-    expect(exitCode).to.equal(0);
+    expect(exitCode).to.equal(2);
     expect(stdout.split('\n')).to.include(`view service ${viewService}: ${trouble}`);
     for (const flags of [
       ['--view-service', viewService],

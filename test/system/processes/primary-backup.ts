@@ -25,7 +25,8 @@ export interface ViewStatus {
 
 export async function viewStatus(viewService: string): Promise<ViewStatus> {
   const { exitCode, stdout, stderr } = await runClient(['status', '--json', '--view-service', viewService]);
-  if (exitCode !== 0) throw new Error(`synod status exited with ${exitCode}: ${stderr}`);
+  // A view without a serving primary gives the code 2, but no error.
+  if (stderr !== '') throw new Error(`synod status exited with ${exitCode}: ${stderr}`);
   return JSON.parse(stdout) as ViewStatus;
 }
 

@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { runClient } from '../../../support/run-client.js';
 import {
   temporaryDirectory,
   type TemporaryDirectory,
@@ -98,6 +99,11 @@ describe('a rolling upgrade under the clerks of a release', () => {
         await writeSnapshots(cluster, current, contents);
         await expectContents(cluster, current, contents);
         expect(await cluster.stateVersion()).to.equal(stateVersion);
+        const held = `State version ${stateVersion} is active until you restart replicas 1, 2 and 3 without \`${hold}\`.`;
+        await cluster.until('the status names the held version', async () => {
+          const { stdout } = await runClient(['status', '--endpoints', endpoints.join()]);
+          return stdout.replaceAll(/\s+/g, ' ').includes(held);
+        });
 
         // The older release installs a snapshot of the current one, and opens the directories that it has written.
         await catchUpBySnapshot(cluster, first, release, contents, ...noOwnSnapshot);
