@@ -15,6 +15,8 @@ lint:
     - proto/mvccpb
     - proto/v3electionpb
     - proto/v3lockpb
+    # It repeats the names and messages of etcd.
+    - proto/synod/once
 breaking:
   use:
     - FILE

@@ -6,6 +6,7 @@ import type { AccessControl } from './access/access-control.js';
 import type { MethodContext, StreamContext } from './call/context.js';
 import { callUnary, endpointOf, type Endpoint } from './call/pipeline.js';
 import type { Method } from './method.js';
+import { onceEndpointOf } from './once.js';
 
 /** What a client uses of a generated method definition. */
 export interface Stub<Request, Response> {
@@ -25,7 +26,9 @@ export class MethodTable {
   constructor(methods: readonly Method[], access: AccessControl | undefined) {
     for (const method of methods) {
       if (this.#methods.has(method.path)) throw new Error(`${method.path} is defined twice`);
-      this.#methods.set(method.path, endpointOf(method, access));
+      const endpoint = endpointOf(method, access);
+      for (const named of [endpoint, onceEndpointOf(endpoint)])
+        if (named) this.#methods.set(named.path, named);
     }
   }
 

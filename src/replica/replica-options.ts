@@ -1,6 +1,6 @@
 import type { HistoryLimits } from '../state/mvcc/history.js';
 import type { ProtectionGaps } from '../state/auth/protection.js';
-import type { SessionParameters } from '../state/limits.js';
+import type { KeptRequestLimits, SessionParameters } from '../state/limits.js';
 import type { ApplyObserver } from '../state/machine.js';
 import type { Incarnation, ReplicaId } from '../replicated-log/ids.js';
 import type { Member, PeerRegistry } from '../replicated-log/peer-registry.js';
@@ -57,6 +57,7 @@ export interface ReplicaSettings extends ProtectionGaps {
   readonly maximumStateVersion?: number;
   /** For tests: smaller limits of the store's history. */
   readonly historyLimits?: HistoryLimits;
+  readonly keptRequestLimits?: KeptRequestLimits;
   /** For tests: a smaller limit of the history once the versioned store is used. */
   readonly usedHistoryLimitBytes?: number;
   /** For tests: fewer fragments in each chunk of a snapshot. */

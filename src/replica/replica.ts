@@ -58,6 +58,8 @@ import { backupChunks } from './shards/backup.js';
 import { LocalGroup } from './shards/local-group.js';
 import { maxOverrun } from './snapshots/compactor.js';
 import { SnapshotManager } from './snapshots/manager.js';
+import { RequestAges } from './requests/request-ages.js';
+import { keptRequestLimitsOf } from '../state/machine-options.js';
 import { readyToSave, type SnapshotProvider } from './snapshots/provider.js';
 import type { TransferChunk } from './snapshots/transfer.js';
 import { replicaStatus, type ReplicaStatus } from './status.js';
@@ -234,6 +236,15 @@ export class Replica<Opened extends Engine = Engine> {
     this.#firstRevision = new FirstRevision(state, log, settings);
     this.frontend = new KeyValueFrontend({
       firstRevision: this.#firstRevision,
+      requestAges: new RequestAges({
+        state,
+        log,
+        clock,
+        closing,
+        limits: keptRequestLimitsOf(settings),
+        unixTimeMs: settings.unixTimeMs ?? (() => 0),
+        canPropose: () => this.#participates && (this.engine.leader?.replica ?? registry.me) === registry.me,
+      }),
       parameters: settings.sessionParameters,
       numbersBatches: () => state.version.numbersBatches,
       reads: () => settings.reads,

@@ -6,6 +6,9 @@ export const clusterKey = 'synod-cluster-bin';
 /** In the metadata of a unary call: any text that is unique to the call. */
 export const requestIdKey = 'synod-request-id';
 
+/** With a request id: when the first attempt of the call began, in decimal milliseconds since 1970. */
+export const requestStartKey = 'synod-request-start';
+
 /** The cluster that a request is for; undefined if the client does not restrict it. */
 export const requestedCluster = (metadata: RequestMetadata): string | undefined =>
   metadata.getBinary(clusterKey)?.toString('utf8');

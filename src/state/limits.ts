@@ -40,6 +40,27 @@ export function requestLimitsProblem(limits = defaultRequestLimits): string | un
 /** Limit of the text by which a client names a write. */
 export const requestIdLimitBytes = 128;
 
+/** The limits of `KeptRequests`. The first three are part of the state version. */
+export interface KeptRequestLimits {
+  /** Of the whole table. */
+  readonly bytes: number;
+  readonly blockBytes: number;
+  /** So many ids stay however old they are. */
+  readonly leastCount: number;
+  /** A younger id stays unless its call has stated its start. */
+  readonly ageMs: number;
+  /** How far the start of a call may be ahead of the clock of a replica. */
+  readonly aheadMs: number;
+}
+
+export const keptRequestLimits: KeptRequestLimits = {
+  bytes: 128 * 2 ** 20,
+  blockBytes: 32 * 1024,
+  leastCount: 65_536,
+  ageMs: 60_000,
+  aheadMs: 10_000,
+};
+
 /**
  * Limits of the store's history from state version 4 on, in approximate memory. Part of the state version, like the limits above.
  * A long history makes snapshots larger and writes slower.

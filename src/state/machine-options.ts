@@ -2,7 +2,13 @@ import type { Slot } from '../replicated-log/ids.js';
 import { foundedBy, type Membership } from '../replicated-log/membership.js';
 import type { LogObserver } from '../replicated-log/observer.js';
 import type { Member } from '../replicated-log/peer-registry.js';
-import { initialHistoryLimits, usedHistoryLimitBytes, type SessionParameters } from './limits.js';
+import {
+  initialHistoryLimits,
+  keptRequestLimits,
+  usedHistoryLimitBytes,
+  type KeptRequestLimits,
+  type SessionParameters,
+} from './limits.js';
 import { untilCompacted, type HistoryLimits } from './mvcc/history.js';
 import type { Result } from './operation.js';
 
@@ -21,6 +27,8 @@ export interface KeyValueStateOptions {
   readonly historyLimits?: HistoryLimits;
   /** For tests: the limit once the versioned store is used. Default: that of `historyLimits`, if they are given. */
   readonly usedHistoryLimitBytes?: number;
+  /** For tests: a smaller table of request ids, the same on all replicas. */
+  readonly keptRequestLimits?: KeptRequestLimits | undefined;
   /** The voters of a new cluster, the same on all replicas; default: none, for engines that do not vote. */
   readonly members?: readonly Member[];
   /** For tests: a shorter distance from a change of the members to its first slot, the same on all replicas. */
@@ -47,6 +55,10 @@ export const foundersOf = ({ members = [] }: KeyValueStateOptions, nextId?: numb
 
 export const historyLimitsOf = ({ historyLimits }: KeyValueStateOptions): HistoryLimits =>
   historyLimits ?? initialHistoryLimits;
+
+export const keptRequestLimitsOf = (
+  options: Pick<KeyValueStateOptions, 'keptRequestLimits'>,
+): KeptRequestLimits => options.keptRequestLimits ?? keptRequestLimits;
 
 /** The limit of the history once the versioned store is used. @param setBytes by a command; 0 if none has set it */
 export function usedHistoryLimitOf(options: KeyValueStateOptions, setBytes: number): number {

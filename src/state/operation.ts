@@ -77,7 +77,12 @@ export type Command =
   /** From state version 15 on. */
   | CountPrefix
   /** From state version 18 on. */
-  | { readonly kind: 'first-revision'; readonly revision: number };
+  | { readonly kind: 'first-revision'; readonly revision: number }
+  | {
+      readonly kind: 'forget-requests';
+      readonly through: number;
+      readonly lostThroughMs?: number | undefined;
+    };
 
 /** What a `store-write` runs once. Users can change from state version 7 on, and quotas from 15 on. */
 export type SessionOperation =
@@ -103,17 +108,27 @@ export type WriteResult =
 /**
  * `value-limit`: an Append would exceed the limit. `not-text`: the value, written through another API, is not UTF-8.
  * `request-id-reused`: the request id belongs to another write. `no-space`: a quota or an alarm forbids more data.
- * `not-here`: the group does not serve the key.
+ * `not-here`: the group does not serve the key. `response-lost`: stands for the long result of an earlier copy.
  */
-export type RecordedRefusal = 'value-limit' | 'not-text' | 'request-id-reused' | 'no-space' | 'not-here';
+export const recordedRefusals = [
+  'value-limit',
+  'not-text',
+  'request-id-reused',
+  'no-space',
+  'not-here',
+  'response-lost',
+] as const;
+export type RecordedRefusal = (typeof recordedRefusals)[number];
 
-/** Reasons to reject a write because of its session, its issuer or its slot. These results are not recorded. */
+/** Reasons to reject a write because of its session, its request id, its issuer or its slot. These results are not recorded. */
 export type SessionRefusal =
   | 'never-issued'
   | 'expired'
   | 'already-acknowledged'
   | 'sequence-reused'
   | 'replies-full'
+  | 'request-expired'
+  | 'requests-full'
   | 'rights-changed'
   | 'postponed';
 

@@ -1,4 +1,5 @@
 import { keyLimitBytes, requestIdLimitBytes, valueLimitBytes } from './limits.js';
+import { idIn, startTextIn } from './sessions/request-name.js';
 import type { Operation, Session } from './operation.js';
 
 const checkText = (name: string, text: string, limitBytes: number): string | undefined => {
@@ -15,11 +16,19 @@ export function operationProblem(operation: Operation): string | undefined {
   return checkText('value', operation.value, valueLimitBytes);
 }
 
-/** Describes an invalid request id, else undefined. */
-export const requestIdProblem = (id = ''): string | undefined =>
-  /^[ -~]*$/.test(id) && id.length <= requestIdLimitBytes
+export const badRequestId = `a request id has up to ${requestIdLimitBytes} printable ASCII characters`;
+
+/** Describes an invalid request id, or an invalid start after it, else undefined. */
+export function requestIdProblem(name = ''): string | undefined {
+  const [id, start] = [idIn(name), startTextIn(name)];
+  if (!/^[ -~]*$/.test(id) || id.length > requestIdLimitBytes) return badRequestId;
+  if (start === undefined) return undefined;
+  if (id === '') return 'the start of a call needs a request id';
+  // A time in seconds has fewer digits, and one in microseconds more.
+  return /^[1-9]\d{11,13}$/.test(start)
     ? undefined
-    : `a request id has up to ${requestIdLimitBytes} printable ASCII characters`;
+    : 'the start of a call must be in whole milliseconds since 1970';
+}
 
 /** Describes a sequence outside the window (R8), else undefined. */
 export function sessionProblem(

@@ -89,6 +89,8 @@ export interface StateVersion {
   readonly keepsLeasesOfTexts: boolean;
   /** A write of `KVService` raises the limit of the history, as one of the etcd API does. */
   readonly keepsHistoryOfTexts: boolean;
+  /** Request ids are kept for a minute, and a call that states its start never runs twice; see kept-requests.ts. */
+  readonly keepsRequests: boolean;
   /** A replica writes the snapshot format of the active version, so that replicas that are not upgraded yet can read it. */
   readonly snapshotFormat: number;
   /** Length of the digest. A version can only append fields; see `digestOf`. */
@@ -140,6 +142,7 @@ const initial: StateVersion = {
   recordsProtection: false,
   watchesUsers: false,
   keepsRoutes: false,
+  keepsRequests: false,
   reservesSharedAddresses: false,
   keepsLeasesOfTexts: false,
   keepsHistoryOfTexts: false,
@@ -262,6 +265,7 @@ const withProtection: StateVersion = {
   keepsHistoryOfTexts: true,
   watchesUsers: true,
   keepsRoutes: true,
+  keepsRequests: true,
   reservesSharedAddresses: true,
 };
 

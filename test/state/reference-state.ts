@@ -80,6 +80,7 @@ export class ReferenceState {
       case 'log-in':
       case 'import':
       case 'count-prefix':
+      case 'forget-requests':
       case 'first-revision':
       case 'shard':
         throw new RangeError(`the reference has no ${command.kind}`);

@@ -1,8 +1,9 @@
 import type { Origin } from '../../replica/requests/origin.js';
 import type { Frontend, ServiceBackend } from '../../replica/requests/service-backend.js';
-import { groupKey, metadataOf, requestedCluster, requestIdKey } from '../../rpc/metadata.js';
+import { groupKey, metadataOf, requestedCluster, requestIdKey, requestStartKey } from '../../rpc/metadata.js';
 import { Cancellation } from '../../runtime/cancellation.js';
 import type { Session } from '../../state/operation.js';
+import { requestName } from '../../state/sessions/request-name.js';
 import type { AccessControl } from '../access/access-control.js';
 import type { Rights } from '../access/rights.js';
 import type { MethodContext, Traits } from './context.js';
@@ -21,7 +22,7 @@ export interface Call extends MethodContext, Origin {
   user: string | undefined;
   /** The encoded request; empty for a bidirectional stream. */
   readonly message: Buffer;
-  /** Names the only write of a unary call, so that a retry does not run it again. */
+  /** Names the only write of a unary call, so that a retry does not run it again; see request-name.ts. */
   readonly requestId: string | undefined;
   /** Of a write of the etcd API. `KVService` has the session in its requests. */
   readonly session: Session | undefined;
@@ -37,6 +38,12 @@ export interface Call extends MethodContext, Origin {
 
 export const noMessage: Buffer = Buffer.alloc(0);
 
+/** A start without an id results in a name that is refused. */
+export function requestNameIn(metadata: MethodContext['metadata']): string | undefined {
+  const [id, start] = [metadata.get(requestIdKey), metadata.get(requestStartKey)];
+  return start === undefined ? id : requestName(id ?? '', start);
+}
+
 /** Reads the metadata that the stages need. */
 export function callOf(
   method: Call['method'],
@@ -47,7 +54,7 @@ export function callOf(
 ): Call {
   const { metadata, connection, isPassedOn } = context;
   const clusterId = requestedCluster(metadata);
-  const requestId = metadata.get(requestIdKey);
+  const requestId = requestNameIn(metadata);
   const session = method.takesSession === true ? sessionIn(metadata) : undefined;
   const isRepeatable = requestId !== undefined || session !== undefined;
   const requiresLeader = metadata.get('hasleader') === 'true';

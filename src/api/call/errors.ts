@@ -22,3 +22,14 @@ export const closedToClients = (administration: Administration): CallError =>
     reason: 'NOT_AVAILABLE',
     message: `the cluster is ${closureOf(administration)}`,
   });
+
+/** A transaction has run, but what it read has been compacted since. No attempt can get its response. */
+export class ReadsCompacted extends CallError {
+  constructor() {
+    super({
+      code: 'UNAVAILABLE',
+      reason: 'OUTCOME_UNKNOWN',
+      message: 'what the transaction has read is compacted',
+    });
+  }
+}

@@ -1,4 +1,6 @@
 import type { MessageInParts } from '../../grpc-server/call.js';
+import { responseLost } from '../../replica/requests/call-errors.js';
+import { hasStart } from '../../state/sessions/request-name.js';
 import { toCallError } from '../../rpc/call-error.js';
 import { MalformedRequest } from '../../rpc/decoding.js';
 import type { SendReply, StreamHandler } from '../../rpc/handlers.js';
@@ -9,7 +11,7 @@ import { noteRefusal } from '../trail/events.js';
 import { countTraffic } from '../usage/count-traffic.js';
 import { countLongRequests, takeListTurns } from './admission.js';
 import { checkAvailability } from './availability.js';
-import { callOf, noMessage, type CalledReplica } from './call.js';
+import { callOf, noMessage, requestNameIn, type CalledReplica } from './call.js';
 import {
   encodeReply,
   type EncodeStreamed,
@@ -19,7 +21,7 @@ import {
   type Traits,
 } from './context.js';
 import { decode } from './decode.js';
-import { FinalError } from './errors.js';
+import { FinalError, ReadsCompacted } from './errors.js';
 import { handle } from './handle.js';
 import { identify } from './identify.js';
 import { checkMemory } from './memory.js';
@@ -97,6 +99,8 @@ export function endpointOf(method: Method, access: AccessControl | undefined): E
   const translated = (error: unknown, context: MethodContext): unknown => {
     noteRefusal({ ...context, method, access }, error);
     if (error instanceof FinalError || error instanceof MalformedRequest) return error;
+    // Such a client would retry an unknown outcome until its deadline.
+    if (error instanceof ReadsCompacted && hasStart(requestNameIn(context.metadata))) return responseLost();
     return method.toError?.(error) ?? error;
   };
   const translating = <Value>(context: MethodContext, run: () => Value): Value => {

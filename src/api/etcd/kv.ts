@@ -25,9 +25,10 @@ import { liveBytesOf, valueBytesOf, type Version } from '../../state/mvcc/versio
 import type { ReadView } from '../../state/reads/read-view.js';
 import type { Contents } from '../../state/reads/waiting-responses.js';
 import type { Encode, Reply } from '../call/context.js';
+import { ReadsCompacted } from '../call/errors.js';
 import { changeTask, noRanges, unchanged, type ReadTask, type Task } from '../call/task.js';
 import { checkDuplicates } from './duplicate-keys.js';
-import { outcomeUnknown, requestErrors } from './errors.js';
+import { requestErrors } from './errors.js';
 import { Headers } from './header.js';
 import { ListTail } from './list-tail.js';
 import { encodeLongTransaction } from './long-responses.js';
@@ -380,14 +381,14 @@ export class KeyValueApi {
 
   async #longReplyOf(transaction: Transaction, outcome: Outcome): Promise<TransactionReply> {
     const reply = await this.backend.view().replyInSlices(transaction, outcome);
-    if (reply === undefined) throw outcomeUnknown();
+    if (reply === undefined) throw new ReadsCompacted();
     return reply;
   }
 
   #replyOf(transaction: Transaction, outcome: Outcome): TransactionReply {
     const reply = this.backend.view().replyOf(transaction, outcome);
     // The outcome is that of an earlier attempt, or from a snapshot, and what the transaction read has been compacted since.
-    if (reply === undefined) throw outcomeUnknown();
+    if (reply === undefined) throw new ReadsCompacted();
     return reply;
   }
 }

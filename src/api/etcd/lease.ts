@@ -17,6 +17,7 @@ import { everyKey, oneKey } from '../../state/mvcc/key-range.js';
 import { isTimed } from '../../state/mvcc/leases.js';
 import { anyLease, type LeaseId } from '../../state/mvcc/version.js';
 import { StoreRefused, type ReadView } from '../../state/reads/read-view.js';
+import { idIn } from '../../state/sessions/request-name.js';
 import { permissionDenied, type Rights } from '../access/rights.js';
 import { rightsOf, type Call } from '../call/call.js';
 import { changeTask, stateTask, unchanged, type TaskRunner } from '../call/task.js';
@@ -70,7 +71,9 @@ export class LeaseApi {
     const minimum = BigInt(Math.ceil((1.5 * this.backend.electionTimeoutMs) / 1000));
     const ttl = max(TTL, minimum);
     const { session } = call;
-    const name = session ? `\n${session.clientId} ${session.sequence}` : call.requestId;
+    const name = session
+      ? `\n${session.clientId} ${session.sequence}`
+      : call.requestId && idIn(call.requestId);
     // A retry of the call must grant the same lease. No request id has a line break.
     const id = ID || (name === undefined ? leaseNumber(this.random.hex(16)) : leaseIdOf(name));
     const operation = { kind: 'grant-lease', id: String(id), ttlSeconds: Number(ttl) } as const;

@@ -6,6 +6,8 @@ import { CallError, type CallErrorDetails } from '../../rpc/call-error.js';
 const retryAfterMs = 50;
 /** Hint for retries after a full disk: the log checks for free space at this interval. */
 const diskRetryAfterMs = 500;
+/** Hint for retries after a full table of request ids, whose oldest ones leave about once a second. */
+const requestsRetryAfterMs = 250;
 
 type Refusal = SessionRefusal | RecordedRefusal;
 
@@ -13,6 +15,9 @@ const refusalDetails: Record<Refusal, Omit<CallErrorDetails, 'message'>> = {
   'value-limit': { code: 'FAILED_PRECONDITION', reason: 'VALUE_LIMIT' },
   'not-text': { code: 'FAILED_PRECONDITION', reason: 'NOT_TEXT' },
   'request-id-reused': { code: 'INVALID_ARGUMENT', reason: 'REQUEST_ID_REUSED' },
+  'request-expired': { code: 'FAILED_PRECONDITION', reason: 'REQUEST_EXPIRED' },
+  'response-lost': { code: 'FAILED_PRECONDITION', reason: 'RESPONSE_LOST' },
+  'requests-full': { code: 'RESOURCE_EXHAUSTED', reason: 'QUEUE_FULL', retryAfterMs: requestsRetryAfterMs },
   'no-space': { code: 'RESOURCE_EXHAUSTED', reason: 'QUOTA_EXCEEDED' },
   'not-here': { code: 'FAILED_PRECONDITION', reason: 'NOT_HERE' },
   'never-issued': { code: 'INVALID_ARGUMENT', reason: 'SESSION_NEVER_ISSUED' },
@@ -80,8 +85,21 @@ export const notRemembered = (): CallError =>
     code: 'UNIMPLEMENTED',
     reason: 'NOT_AVAILABLE',
     message:
-      'not executed: the cluster does not record request ids, so a retry would execute the write again',
+      'not executed: the state version of the cluster does not record request ids, or their start, so a retry would execute the write again',
   });
+
+export const startInFuture = (aheadMs: number): CallError =>
+  new CallError({
+    code: 'FAILED_PRECONDITION',
+    reason: 'START_IN_FUTURE',
+    message: `not executed: the start of the call is ${Math.round(aheadMs / 1000)} s ahead of the clock of this replica; check both clocks`,
+  });
+
+export const responseLost = (): CallError =>
+  refusalError(
+    'response-lost',
+    'outcome unknown: an earlier attempt was applied, but the store no longer has its response. It was not executed again',
+  );
 
 export const outsideCluster = (absence: string): CallError =>
   new CallError({ code: 'UNAVAILABLE', reason: 'NOT_PROPOSED', message: `not executed: ${absence}` });
@@ -96,8 +114,8 @@ export const wrongCluster = (own: string, requested: string): CallError =>
 
 /** Returns the result. @throws CallError if it is a refusal */
 export function throwIfRefused(result: Result): Result {
-  if (result.kind === 'refused') throw refusalError(result.refusal, result.detail);
-  return result;
+  if (result.kind !== 'refused') return result;
+  throw result.refusal === 'response-lost' ? responseLost() : refusalError(result.refusal, result.detail);
 }
 
 export const diskHangs = (): CallError =>

@@ -13,6 +13,7 @@ import type { LeaseId } from '../../state/mvcc/version.js';
 import { postponed, type GetOperation, type Result } from '../../state/operation.js';
 import { openSessionCommand } from '../../state/parts/sessions.js';
 import type { ReadView } from '../../state/reads/read-view.js';
+import { startIn } from '../../state/sessions/request-name.js';
 import { operationProblem, requestIdProblem, sessionProblem } from '../../state/validate.js';
 import { leaseProblem } from '../../state/writes/checks.js';
 import {
@@ -34,6 +35,7 @@ import type { Lane, Place } from '../queue/lane.js';
 import { noCharges, waitForRate, type Charge } from '../queue/write-rates.js';
 import type { ReadPath } from '../replica-options.js';
 import { RequestQueue, type RequestQueueOptions } from '../queue/request-queue.js';
+import type { RequestAges } from './request-ages.js';
 import { ServerSession } from './server-session.js';
 import type { Frontend, Proposal } from './service-backend.js';
 
@@ -63,6 +65,8 @@ export interface KeyValueFrontendOptions extends RequestQueueOptions {
   readonly absence?: () => string | undefined;
   /** Requests wait for it while it is pending. */
   readonly firstRevision?: Pick<FirstRevision, 'isPending' | 'propose'>;
+  /** Default: calls cannot state their start. */
+  readonly requestAges?: Pick<RequestAges, 'admit'>;
   /** This replica's cluster; undefined while it belongs to none. */
   readonly clusterId: () => string | undefined;
   readonly random: Random;
@@ -268,12 +272,14 @@ export class KeyValueFrontend implements Frontend {
     }
   }
 
-  #write(
-    { write: anonymous, session, requestId, caller }: Write,
-    signal: CancelSignal,
-    outcomeWaitMs: number,
-  ): Promise<Result> {
+  #write(proposal: Write, signal: CancelSignal, outcomeWaitMs: number): Promise<Result> {
+    const { write: anonymous, session, requestId, caller } = proposal;
     const write = requestId === undefined ? anonymous : this.#named(anonymous, requestId);
+    const admitted = requestId === undefined ? undefined : this.#admit(startIn(requestId));
+    if (admitted !== undefined)
+      return abortable(admitted, signal, () => new LogError({ kind: 'cancelled' })).then(() =>
+        this.#write(proposal, signal, outcomeWaitMs),
+      );
     if (session === undefined) return this.#serverSession.write(write, signal, outcomeWaitMs, caller);
     const outside = sessionProblem(session, this.#options.parameters.sequenceWindow);
     if (outside !== undefined) throw invalidArgument('SEQUENCE_OUTSIDE_WINDOW', outside);
@@ -287,6 +293,12 @@ export class KeyValueFrontend implements Frontend {
     // Request ids are remembered from the state version on that has the versioned store.
     if (!this.#options.view().isAvailable) throw notRemembered();
     return { ...write, requestId };
+  }
+
+  #admit(startMs: number | undefined): Promise<unknown> | undefined {
+    if (startMs === undefined) return undefined;
+    if (this.#options.requestAges === undefined) throw notRemembered();
+    return this.#options.requestAges.admit(startMs);
   }
 
   async #renewLease(id: LeaseId, fence: number, signal: CancelSignal): Promise<Result> {

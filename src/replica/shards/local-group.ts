@@ -27,6 +27,7 @@ import { lastRevision } from '../../state/mvcc/lanes.js';
 import type { Result } from '../../state/operation.js';
 import { usedBytes } from '../../state/quotas/quota.js';
 import { shardCommandProblem } from '../../state/shards/command-check.js';
+import { needsKeptRequests } from '../../state/shards/pieces.js';
 import { notUpgraded } from '../../state/shards/commands.js';
 import { backupProblem, lastMoveNumber } from '../../state/shards/holdings.js';
 import { isVacant, rootGroup } from '../../state/shards/map.js';
@@ -214,6 +215,9 @@ export class LocalGroup {
     const hasVacancy =
       command.kind?.$case === 'copy' && command.kind.value.map?.groups.some(isVacant) === true;
     if (!state.version.hasShards || (hasVacancy && !state.version.hasVacantGroups))
+      throw shardsRefused(notUpgraded);
+    const piece = command.kind?.$case === 'step' ? command.kind.value.piece : undefined;
+    if (!state.version.keepsRequests && piece !== undefined && needsKeptRequests(piece))
       throw shardsRefused(notUpgraded);
     const expired = new Cancellation();
     const timer = settings.clock.timer(proposalTimeoutMs, () => expired.abort());

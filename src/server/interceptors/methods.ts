@@ -10,6 +10,7 @@ import { InspectServiceService } from '../../../gen/synod/inspect/v1/inspect.js'
 import { KVServiceService } from '../../../gen/synod/kv/v1/kv.js';
 import { MembersServiceService } from '../../../gen/synod/members/v1/members.js';
 import { OmniPaxosPeerServiceService } from '../../../gen/synod/omnipaxos/v1/omnipaxos.js';
+import * as once from '../../../gen/synod/once/v1/once.js';
 import { PaxosPeerServiceService } from '../../../gen/synod/paxos/v1/paxos.js';
 import { PeerServiceService } from '../../../gen/synod/peer/v1/peer.js';
 import { QuotaServiceService } from '../../../gen/synod/quota/v1/quota.js';
@@ -25,6 +26,8 @@ import type { Method } from './transport.js';
 const services: readonly ServiceDefinition[] = [
   ...[etcd.KVService, etcd.WatchService, etcd.LeaseService, etcd.ClusterService, etcd.MaintenanceService],
   ...[etcd.AuthService, ElectionService, LockService, ImportServiceService, AccessServiceService],
+  once.KVService,
+  once.LeaseService,
   ...[HealthService, ServerReflectionService, AlphaReflectionService],
   ...[KVServiceService, InspectServiceService, MembersServiceService, SnapshotServiceService],
   ...[PeerServiceService, PaxosPeerServiceService, OmniPaxosPeerServiceService],

@@ -6,6 +6,7 @@ import { limitsPart } from './limits.js';
 import { membersPart } from './members.js';
 import type { Rules, Commands, Rule, WireKind } from './part.js';
 import { quotasPart } from './quotas.js';
+import { requestsPart } from './requests.js';
 import { sessionsPart } from './sessions.js';
 import { shardsPart } from './shards.js';
 import { usersPart } from './users.js';
@@ -22,6 +23,7 @@ const parts = [
   shardsPart,
   versionPart,
   firstRevisionPart,
+  requestsPart,
 ];
 
 const rules: Rules<keyof Commands> = {
@@ -35,6 +37,7 @@ const rules: Rules<keyof Commands> = {
   ...shardsPart.rules,
   ...versionPart.rules,
   ...firstRevisionPart.rules,
+  ...requestsPart.rules,
 };
 
 export const ruleOf = <Kind extends keyof Commands>(kind: Kind): Rule<Commands[Kind]> => rules[kind];

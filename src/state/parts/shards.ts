@@ -1,3 +1,4 @@
+import { keptRequestLimitsOf } from '../machine-options.js';
 import { unchanged, type StoreOperation } from '../mvcc/operation.js';
 import type { VersionedStore } from '../mvcc/store.js';
 import type { Admission } from '../mvcc/transaction.js';
@@ -41,7 +42,17 @@ export const shardsPart: Part<'shard'> = {
           state.limits = limits;
           return isAdmitted;
         };
-        const context = { store, requests, lengthenHistory, hasRoom, admits, version, budget };
+        const keptRequestLimits = keptRequestLimitsOf(state.options);
+        const context = {
+          store,
+          requests,
+          keptRequestLimits,
+          lengthenHistory,
+          hasRoom,
+          admits,
+          version,
+          budget,
+        };
         const { administration, result } = yield* applyShardCommand(state.administration, context, command);
         state.administration = administration;
         followQuotas(state);

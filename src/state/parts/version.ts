@@ -1,6 +1,7 @@
 import { versionedStoreOf } from '../legacy/upgrade.js';
-import { historyLimitsOf, foundersOf } from '../machine-options.js';
+import { historyLimitsOf, foundersOf, keptRequestLimitsOf } from '../machine-options.js';
 import { inheritedLimits } from '../quotas/quota.js';
+import { allTime } from '../sessions/forgotten-starts.js';
 import type { State } from '../state.js';
 import { stateVersions, UnsupportedVersion, stateVersionOf, type StateVersion } from '../versions.js';
 import type { Part } from './part.js';
@@ -12,6 +13,11 @@ export function setVersion(state: State, version: StateVersion): void {
     state.store = versionedStoreOf(state.store, historyLimitsOf(options));
   if (version.hasMembership && !before.hasMembership) state.membership = foundersOf(options);
   if (version.hasLimits) state.limits ??= inheritedLimits;
+  if (version.keepsRequests && !before.keepsRequests) {
+    state.requests = state.requests.packed(keptRequestLimitsOf(options));
+    // Keys may have come from a group that had forgotten ids, which an earlier version does not record.
+    if (state.administration.sharding !== undefined) state.requests.kept.addForgotten([allTime]);
+  }
   state.version = version;
 }
 

@@ -1,10 +1,14 @@
 import { Hasher, HashSum, type Hash64 } from '../../runtime/hash.js';
 import { hashText } from '../texts/hashed-text.js';
-import { recordedRepliesLimitBytes } from '../limits.js';
+import { recordedRepliesLimitBytes, type KeptRequestLimits } from '../limits.js';
 import type { WriteResult } from '../operation.js';
+import { KeptRequests, type KeptView } from './kept-requests.js';
+import { idIn, requestName } from './request-name.js';
+import type { RequestRecord } from './request-record.js';
 import { noOwner, ownerField, type Owner } from './owner.js';
 import { recordedReply, replyBytes, resultText, type RecordedReply } from './session-entry.js';
 import { Shares, type Measure } from './shares.js';
+import type { RequestFragment } from '../snapshot/format.js';
 import type { WriteIdentity } from '../writes/write-identity.js';
 
 /** Part of the state version, like the limits of values. `Shares` decides which request goes when there are more. */
@@ -29,6 +33,9 @@ export interface RequestsView {
   readonly sum: Hash64;
   /** Oldest first. */
   readonly requests: readonly RecordedRequest[];
+  readonly kept: KeptView;
+  /** The part of `sum` that is not of `kept`. */
+  readonly queuesSum: Hash64;
 }
 
 export function requestHash({
@@ -69,11 +76,20 @@ const reused = (id: string): WriteResult => ({
   detail: `the request id "${id}" belongs to another write; each write needs its own`,
 });
 
+/** Part of the state version. A result with a longer text is not packed with its id. */
+const packedTextLimit = 128;
+
+/** Stands for such a result in `KeptRequests`. */
+const responseLost: WriteResult = { kind: 'refused', refusal: 'response-lost', detail: '' };
+
 /**
  * The replies to the latest writes with a request id, part of the replicated state (R8). Clients without a session can repeat such
  * writes. Copies are detected when they are applied, in log order.
+ *
+ * From state version 18 on, `kept` has all ids, and the queues have only long replies. An eviction then loses a reply, but not its id.
  */
 export class RecentRequests {
+  readonly kept = new KeptRequests();
   readonly #own: Queue;
   /** A move must not displace the requests of this group's own clients. */
   readonly #imported: Queue;
@@ -86,18 +102,23 @@ export class RecentRequests {
     this.#imported = newQueue(limit);
   }
 
+  /** The number of requests in the queues. */
   get size(): number {
     return this.#own.requests.size + this.#imported.requests.size;
   }
 
   /** Sum of the hashes of all requests. */
   get sum(): Hash64 {
-    return this.#sum;
+    const sum = new HashSum();
+    sum.add(this.#sum);
+    this.kept.addTo(sum);
+    return sum;
   }
 
   /** Returns the result for a write whose id is known, and undefined if the write is to run. */
-  recorded(id: string, identity: WriteIdentity): WriteResult | undefined {
-    const reply = this.#find(id)?.reply;
+  recorded(name: string, identity: WriteIdentity): WriteResult | undefined {
+    const id = idIn(name);
+    const reply = this.#find(id)?.reply ?? this.kept.find(id);
     if (reply?.writeHash === undefined) return undefined;
     return identity.hasHash(reply.writeHash) ? reply.result : reused(id);
   }
@@ -111,6 +132,33 @@ export class RecentRequests {
       ...ownerField(owner),
       reply: recordedReply({ sequence: this.#next, result, text, writeHash: identity.hash }),
     });
+  }
+
+  /** From state version 18 on, this replaces `record` and `import`. */
+  keep(record: RequestRecord, limits: KeptRequestLimits, isImported?: true): void {
+    const { id, result, writeHash, owner } = record;
+    const text = resultText(result);
+    if (text.length <= packedTextLimit) return this.kept.add(record, limits);
+    this.kept.add({ ...record, result: responseLost }, limits);
+    if (this.#find(id) !== undefined) return;
+    const reply = recordedReply({ sequence: this.#next, result, text: hashText(text), writeHash });
+    this.add({ id, isImported, ...ownerField(owner), reply });
+  }
+
+  /** Converts the table to state version 18. Its sequences continue, so that a move that is under way misses no request. */
+  packed(limits: KeptRequestLimits): RecentRequests {
+    const packed = new RecentRequests(this.limit);
+    packed.kept.beginAt(this.#next);
+    for (const { id, key, owner = noOwner, reply, isImported } of inOrder(this.#all())) {
+      const { result, writeHash } = reply;
+      if (writeHash !== undefined)
+        packed.keep(
+          { id, startMs: undefined, key, owner, result, writeHash },
+          limits,
+          isImported || undefined,
+        );
+    }
+    return packed;
   }
 
   /** Adds a request of another group, unless it is known from an earlier stay of its key. */
@@ -149,16 +197,19 @@ export class RecentRequests {
     while (this.#imported.repliesBytes > limitBytes) this.#evict(this.#imported, 'bytes');
   }
 
-  /** The requests for some keys that follow a sequence, in order. */
-  after(sequence: number, hasKey: (key: string) => boolean): RecordedRequest[] {
-    return inOrder(
-      this.#all().filter(({ key, reply }) => reply.sequence > sequence && key !== undefined && hasKey(key)),
-    );
+  /** The requests that follow a sequence, in order, as a move sends them. */
+  *after(sequence: number): Generator<RequestFragment> {
+    if (this.kept.size === 0) yield* inOrder(this.#all().filter(({ reply }) => reply.sequence > sequence));
+    for (const [{ id, startMs, key, owner, result, writeHash }, next] of this.kept.after(sequence)) {
+      const reply = { sequence: next, result: this.#find(id)?.reply.result ?? result, writeHash };
+      yield { id: requestName(id, startMs), key, ...ownerField(owner), reply };
+    }
   }
 
   view(): RequestsView {
     const { first, second } = this.#sum;
-    return { size: this.size, sum: { first, second }, requests: inOrder(this.#all()) };
+    const [queuesSum, requests] = [{ first, second }, inOrder(this.#all())];
+    return { size: this.size, sum: this.sum, queuesSum, requests, kept: this.kept.view() };
   }
 
   #all(): RecordedRequest[] {

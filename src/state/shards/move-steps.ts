@@ -18,6 +18,7 @@ import type { StateVersion } from '../versions.js';
 import { highest, holdingOf, isLeaving, isReadable, isUndropped } from './holdings.js';
 import { copyLease, pruneCopies, withRaisedFence } from './leases.js';
 import { rootGroup } from './map.js';
+import type { KeptRequestLimits } from '../limits.js';
 import { importPiece, pieceBytes, type GroupData } from './pieces.js';
 import { keyRangeOf, partsIn, updated, type Span } from './spans.js';
 
@@ -28,6 +29,7 @@ export interface MoveContext extends GroupData {
   readonly admits: Admission;
   readonly lengthenHistory: () => void;
   readonly version: StateVersion;
+  readonly keptRequestLimits: KeptRequestLimits;
   readonly budget?: SliceBudget | undefined;
 }
 
@@ -98,7 +100,8 @@ function importing(context: MoveContext, { target }: Move, piece: Piece): Change
   if (!context.hasRoom(piece.versions.length + newLeases.length, pieceBytes(piece)))
     return { problem: `the keys exceed the quota of group ${target}; raise it, or choose another group` };
   if (piece.hasLongHistory) context.lengthenHistory();
-  importPiece(context, piece, context.version.hasOwners);
+  const { hasOwners, keepsRequests } = context.version;
+  importPiece(context, piece, hasOwners, keepsRequests ? context.keptRequestLimits : undefined);
   for (const lease of leases) copyLease(context.store, lease);
   return { cursor: piece.next, oldest: piece.base, phase: piece.isLast ? Phase.COMPLETE : Phase.INCOMING };
 }

@@ -8,11 +8,13 @@ import {
   type Sharding,
 } from '../../../gen/synod/shard/v1/state.js';
 import { bufferOf, fromBinaryString } from '../../runtime/bytes.js';
+import type { KeptRequestLimits } from '../limits.js';
 import { hashText } from '../texts/hashed-text.js';
 import type { VersionedStore } from '../mvcc/store.js';
 import { hashBytes, live, revisionOf, valueBytesOf, type LeaseId, type Version } from '../mvcc/version.js';
 import { noOwner } from '../sessions/owner.js';
-import type { RecentRequests, RecordedRequest } from '../sessions/recent-requests.js';
+import type { RecentRequests } from '../sessions/recent-requests.js';
+import { hasStart, idIn, startIn } from '../sessions/request-name.js';
 import { resultText } from '../sessions/session-entry.js';
 import type { RequestFragment } from '../snapshot/format.js';
 import { decodeChunk, encodeChunk } from '../snapshot/wire.js';
@@ -43,7 +45,7 @@ export interface NextPiece {
 /** A piece is applied in one turn. A single larger item travels alone. */
 export const defaultPieceBytes = 512 * 1024;
 /** The work for a key or change, as bytes. Changes are read in the order of the file, so those of other ranges count less. */
-const cost = { item: 512, skippedChange: 64 } as const;
+const cost = { item: 512, skippedChange: 64, skippedRequest: 16 } as const;
 
 /**
  * Collects the keys before the base, then their changes, then their request ids (S9). Any replica of the source can do so.
@@ -52,7 +54,7 @@ const cost = { item: 512, skippedChange: 64 } as const;
  */
 export class PieceReader {
   readonly #versions: Version[] = [];
-  readonly #requests: RecordedRequest[] = [];
+  readonly #requests: RequestFragment[] = [];
   readonly #leases = new Map<LeaseId, LeaseName>();
   readonly #cursor: Cursor;
   #bytes = 0;
@@ -79,6 +81,8 @@ export class PieceReader {
     const isCaughtUp =
       this.#readKeys(data, base) && this.#readChanges(data, base) && this.#readRequests(data);
     if (!isCaughtUp && !this.#isFull) return 'paused';
+    const isLast = isCaughtUp && phase === Phase.FROZEN;
+    const forgotten = isLast ? [...data.requests.kept.forgotten] : [];
     return () => ({
       from: this.from,
       piece: {
@@ -87,7 +91,8 @@ export class PieceReader {
         versions: this.#versions.map((version) => movedVersion(version)),
         leases: [...this.#leases.values()],
         requests: bufferOf(encodeChunk({ kind: 'requests', requests: this.#requests })),
-        isLast: isCaughtUp && phase === Phase.FROZEN,
+        forgotten,
+        isLast,
         hasLongHistory: data.hasLongHistory,
       },
       isCaughtUp,
@@ -131,10 +136,14 @@ export class PieceReader {
   }
 
   #readRequests({ requests }: SourceData): boolean {
-    for (const request of requests.after(this.#cursor.request, (key) => includes(this.move, key))) {
-      if (!this.#fits(cost.item + request.reply.text.bytes)) return false;
-      this.#requests.push(request);
-      this.#cursor.request = request.reply.sequence;
+    for (const request of requests.after(this.#cursor.request)) {
+      if (this.isSliceOver()) return false;
+      const { key, reply } = request;
+      const isMoved = key === '' || (key !== undefined && includes(this.move, key));
+      const bytes = isMoved ? cost.item + Buffer.byteLength(resultText(reply.result)) : cost.skippedRequest;
+      if (!this.#fits(bytes)) return false;
+      if (isMoved) this.#requests.push(request);
+      this.#cursor.request = reply.sequence;
     }
     return true;
   }
@@ -177,19 +186,39 @@ export function requestsIn({ requests }: Piece): readonly RequestFragment[] {
   return chunk.requests;
 }
 
+/** Whether only a group with `keepsRequests` can store the piece. */
+export const needsKeptRequests = (piece: Piece): boolean =>
+  requestsIn(piece).some(
+    ({ id, reply: { result } }) =>
+      hasStart(id) || (result.kind === 'refused' && result.refusal === 'response-lost'),
+  );
+
 export const pieceBytes = ({ versions }: Piece): number =>
   versions.reduce((sum, { key, value }) => sum + key.length + value.length, 0);
 
-export function importPiece({ store, requests }: GroupData, piece: Piece, hasOwners: boolean): void {
+/** @param limits undefined before state version 18 */
+export function importPiece(
+  { store, requests }: GroupData,
+  piece: Piece,
+  hasOwners: boolean,
+  limits?: KeptRequestLimits,
+): void {
   for (const { modRevision } of piece.versions) store.advance(modRevision);
   for (const moved of piece.versions)
     store.carry(hashBytes(moved.key), hashBytes(moved.value), moved, moved.lease);
   store.commit();
-  for (const { id, key, reply, owner } of requestsIn(piece))
-    requests.import(
-      id,
-      key,
-      { ...reply, text: hashText(resultText(reply.result)) },
-      hasOwners ? owner : noOwner,
-    );
+  for (const { id: name, key, reply, owner = noOwner } of requestsIn(piece)) {
+    const { result, writeHash } = reply;
+    const id = idIn(name);
+    if (limits === undefined)
+      requests.import(
+        name,
+        key,
+        { ...reply, text: hashText(resultText(result)) },
+        hasOwners ? owner : noOwner,
+      );
+    else if (writeHash !== undefined && requests.kept.find(id) === undefined)
+      requests.keep({ id, startMs: startIn(name), key, owner, result, writeHash }, limits, true);
+  }
+  if (limits !== undefined) requests.kept.addForgotten(piece.forgotten);
 }

@@ -12,6 +12,7 @@ import { errorMessage } from '../../runtime/errors.js';
 import { Hasher } from '../../runtime/hash.js';
 import { describeSessionParameters, type SessionParameters } from '../limits.js';
 import type { ClusterLimits } from '../quotas/quota.js';
+import type { KeptView } from '../sessions/kept-requests.js';
 import { RecentRequests } from '../sessions/recent-requests.js';
 import { Sessions } from '../sessions/sessions.js';
 import { StoreBuilder as TextStoreBuilder } from '../legacy/store.js';
@@ -117,6 +118,7 @@ export class StateBuilder implements SnapshotBuilder {
       header: (header) => this.#open(header),
       session: (session) => this.#sessions.restore(session),
       request: (request) => this.#requests.add(request),
+      keptRequests: (part) => this.addKeptRequests(part),
       entry: (entry) => this.#entries.add(entry),
       borders: (revisions) => asInvalid(() => this.#versions?.addBorders(revisions)),
       lease: (lease) => this.#versions?.leases.restore(lease),
@@ -171,6 +173,13 @@ export class StateBuilder implements SnapshotBuilder {
       this.#phase = { kind: 'finished', state: { store, ...rest, through, clusterId } };
       return { through, digest: isConverted ? digestOf({ store: store.counters, ...rest }) : digest };
     });
+  }
+
+  /** Can also follow `finish`, for blocks that were stored apart from the chunks. */
+  addKeptRequests({ blocks, forgotten }: KeptView): void {
+    const { kept } = this.#requests;
+    kept.addForgotten(forgotten);
+    for (const block of blocks) asInvalid(() => kept.restore(block));
   }
 
   /** The state that `install` would install. */

@@ -32,6 +32,7 @@ const replyOverheadBytes = 32;
 const outcomeOverheadBytes = 32;
 const keyOverheadBytes = 8;
 const ownerOverheadBytes = 9;
+const blockOverheadBytes = 24;
 const requestOverheadBytes = 8 + requestIdLimitBytes;
 /** Bounds the time to encode or decode a chunk of small fragments. */
 const fragmentsLimit = 1024;
@@ -110,6 +111,10 @@ export function* contentChunks(
     yield { kind: 'administration', bytes: bytes.subarray(start, start + contentLimitBytes) };
   for (const items of pack(sessionFragments(sessions), limit)) yield { kind: 'sessions', sessions: items };
   for (const items of pack(requestFragments(requests), limit)) yield { kind: 'requests', requests: items };
+  const { blocks, forgotten } = requests.kept;
+  if (forgotten.length > 0) yield { kind: 'kept-requests', blocks: [], forgotten };
+  const sized = blocks.map((item) => ({ item, bytes: blockOverheadBytes + item.records.length }));
+  for (const items of pack(sized, limit)) yield { kind: 'kept-requests', blocks: items, forgotten: [] };
   const borders = version.erasesMovedKeys && administration.sharding ? (store.versions?.borders() ?? []) : [];
   for (let start = 0; start < borders.length; start += limit)
     yield { kind: 'borders', revisions: borders.slice(start, start + limit) };

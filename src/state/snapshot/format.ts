@@ -9,6 +9,7 @@ import type { HashedText } from '../texts/hashed-text.js';
 import type { SessionParameters } from '../limits.js';
 import type { ClientId, WriteResult } from '../operation.js';
 import type { Owner } from '../sessions/owner.js';
+import type { KeptView } from '../sessions/kept-requests.js';
 import type { ClusterLimits } from '../quotas/quota.js';
 
 /** Limit of an encoded chunk. */
@@ -92,6 +93,7 @@ export type ChunkContent =
   | { readonly kind: 'administration'; readonly bytes: Uint8Array }
   | { readonly kind: 'sessions'; readonly sessions: readonly SessionFragment[] }
   | { readonly kind: 'requests'; readonly requests: readonly RequestFragment[] }
+  | ({ readonly kind: 'kept-requests' } & KeptView)
   | { readonly kind: 'entries'; readonly entries: readonly EntryFragment[] }
   /** See `StoreView.borders`. */
   | { readonly kind: 'borders'; readonly revisions: readonly number[] }

@@ -5,6 +5,7 @@ import { appendBytes, hashBytes, versionOf, withOrigin, type Version } from '../
 import { appendText, hashText, type HashedText } from '../texts/hashed-text.js';
 import { highestRequestLimits, keyLimitBytes, valueLimitBytes } from '../limits.js';
 import type { WriteResult } from '../operation.js';
+import type { KeptView } from '../sessions/kept-requests.js';
 import { ownerField } from '../sessions/owner.js';
 import { recordedReply, resultText } from '../sessions/session-entry.js';
 import type { RecordedRequest } from '../sessions/recent-requests.js';
@@ -27,6 +28,7 @@ export interface SnapshotSink {
   header(header: SnapshotHeader): void;
   session(session: RestoredSession): void;
   request(request: RecordedRequest): void;
+  keptRequests(part: KeptView): void;
   /** Only in format 1. */
   entry(entry: EntryFragment): void;
   borders?(revisions: readonly number[]): void;
@@ -39,6 +41,7 @@ const sections = [
   'administration',
   'sessions',
   'requests',
+  'kept-requests',
   'entries',
   'borders',
   'leases',
@@ -170,6 +173,14 @@ export class SnapshotReader {
       case 'requests':
         check(chunk.requests.length > 0 && isVersioned, () => 'a chunk is empty or of another format');
         this.#takeRequests(chunk.requests);
+        return;
+      case 'kept-requests':
+        check(
+          chunk.blocks.length + chunk.forgotten.length > 0 &&
+            stateVersionOf(header.stateVersion).keepsRequests,
+          () => 'a chunk is empty or of another format',
+        );
+        this.sink.keptRequests(chunk);
         return;
       case 'entries':
         check(chunk.entries.length > 0 && !isVersioned, () => 'a chunk is empty or of another format');

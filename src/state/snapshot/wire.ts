@@ -7,6 +7,7 @@ import {
   type StoreRevisions as StoreRevisionsMessage,
   type Version as VersionMessage,
 } from '../../../gen/synod/snapshot/v1/snapshot.js';
+import { bufferOf } from '../../runtime/bytes.js';
 import { hash64Bytes, hash64From } from '../../runtime/hash.js';
 import { hashText } from '../texts/hashed-text.js';
 import { isStoreRefusal } from '../mvcc/transaction.js';
@@ -66,6 +67,7 @@ const refusalCases = {
   'request-id-reused': 'requestIdReused',
   'no-space': 'noSpace',
   'not-here': 'notHere',
+  'response-lost': 'responseLost',
 } as const;
 
 function resultToWire(result: WriteResult): ReplyMessage['result'] {
@@ -105,6 +107,8 @@ function resultFromWire(result: ReplyMessage['result']): WriteResult {
       return { kind: 'refused', refusal: 'no-space', detail: result.value.detail };
     case 'notHere':
       return { kind: 'refused', refusal: 'not-here', detail: result.value.detail };
+    case 'responseLost':
+      return { kind: 'refused', refusal: 'response-lost', detail: result.value.detail };
     case 'stored': {
       const { refusal, ...outcome } = result.value;
       if (refusal === '') return { kind: 'stored', outcome };
@@ -177,6 +181,10 @@ function contentToWire(content: ChunkContent): ChunkMessage['kind'] {
         $case: 'requests',
         value: { requests: content.requests.map(requestToWire) },
       };
+    case 'kept-requests': {
+      const blocks = content.blocks.map(({ first, records }) => ({ first, records: bufferOf(records) }));
+      return { $case: 'keptRequests', value: { blocks, forgotten: [...content.forgotten] } };
+    }
     case 'entries':
       return {
         $case: 'entries',
@@ -213,6 +221,8 @@ function contentFromWire(kind: ChunkMessage['kind']): ChunkContent {
       };
     case 'requests':
       return { kind: 'requests', requests: kind.value.requests.map(requestFromWire) };
+    case 'keptRequests':
+      return { kind: 'kept-requests', ...kind.value };
     case 'entries':
       return {
         kind: 'entries',

@@ -12,6 +12,7 @@ import type { SessionParameters } from '../limits.js';
 import type { ClusterLimits } from '../quotas/quota.js';
 import { SessionEntry } from '../sessions/session-entry.js';
 import type { RestoredSession } from '../sessions/sessions.js';
+import { addHashes, type KeptView } from '../sessions/kept-requests.js';
 import { RecentRequests, type RecordedRequest } from '../sessions/recent-requests.js';
 import { countersOfEntries, entryHash } from '../legacy/entries.js';
 import { stateVersionOf } from '../versions.js';
@@ -67,6 +68,7 @@ class DigestRecomputation implements SnapshotSink {
   readonly #entries = new HashSum();
   readonly #sessions = new HashSum();
   readonly #requests = new RecentRequests();
+  readonly #keptRequests = new HashSum();
   readonly #leases = new HashSum();
   #leaseCount = 0;
   #entryCount = 0;
@@ -91,6 +93,10 @@ class DigestRecomputation implements SnapshotSink {
     this.#requests.add(request);
   }
 
+  keptRequests(part: KeptView): void {
+    addHashes(this.#keptRequests, part);
+  }
+
   entry(entry: EntryFragment): void {
     this.#entryCount += 1;
     this.#entries.add(entryHash(entry));
@@ -109,6 +115,8 @@ class DigestRecomputation implements SnapshotSink {
   digest(administration: Administration): Uint8Array {
     const { revisions, firstClientId, nextClientId, sessionUses, stateVersion, membership } = this.#header;
     const leases = { size: this.#leaseCount, sum: this.#leases, lastRenewal: revisions?.lastRenewal ?? 0 };
+    const sum = new HashSum();
+    for (const part of [this.#requests.sum, this.#keptRequests]) sum.add(part);
     return digestOf({
       store:
         revisions === undefined
@@ -121,7 +129,7 @@ class DigestRecomputation implements SnapshotSink {
         nextClientId,
         uses: sessionUses,
       },
-      requests: this.#requests,
+      requests: { size: this.#requests.size, sum },
       version: stateVersionOf(stateVersion),
       membership,
       limits: this.#header.limits,

@@ -21,7 +21,10 @@ import {
   type Result,
   type WriteResult,
 } from '../operation.js';
+import { keptRequestLimitsOf } from '../machine-options.js';
+import { covers } from '../sessions/forgotten-starts.js';
 import { noOwner } from '../sessions/owner.js';
+import { idIn, startIn } from '../sessions/request-name.js';
 import type { SlotContext } from '../parts/part.js';
 import { applyQuotaChange, quotaCheckOf } from '../parts/quotas.js';
 import { runOverGroups } from '../parts/shards.js';
@@ -82,15 +85,20 @@ export function* applyWrite(context: SlotContext, write: Write, isPostponed: boo
   // 4. This group must own the keys. A session records the refusal (S11), but no request id does (S12).
   let result = isOwned(state, operation) ? undefined : notHere;
 
-  // 5. A copy with a request id gets the recorded result (R8).
+  // 5. A copy with a request id gets the recorded result. A write that may be the copy of a forgotten one does not run (R8).
   if (requestId !== undefined) result ??= state.requests.recorded(requestId, identity);
+  const isNew = result === undefined && requestId !== undefined;
+  if (isNew && isExpired(state, requestId)) return requestExpired;
+  const isRecordable = isNew && hasRoomForId(state, write.issuer);
+  // A later copy of a write with a session could run after this refusal. The session protects it instead.
+  if (isNew && !isRecordable && session === undefined) return requestsFull;
 
   // 6. The write runs.
   if (result === undefined) {
     context.hasRun = true;
     result =
       'key' in operation ? runText(state, operation) : yield* runOnStore(context, operation, write.issuer);
-    if (requestId !== undefined) recordRequest(state, requestId, identity, result, operation, write.issuer);
+    if (isRecordable) recordRequest(state, requestId, identity, result, operation, write.issuer);
   }
   if (session !== undefined)
     sessions.record(session, result, version.recordsWriteHashes ? identity.hash : undefined);
@@ -125,8 +133,8 @@ function prepare({ store }: State, { operation, requestId }: Write): Prepared {
   return { kind: operation.action, key: hashBytes(operation.key), value: hashBytes(operation.value) };
 }
 
-function identify({ version }: State, { bytes }: Write, operation: Prepared): WriteIdentity {
-  if (!('key' in operation)) return storeWriteIdentity(bytes);
+function identify({ version }: State, { bytes, requestId }: Write, operation: Prepared): WriteIdentity {
+  if (!('key' in operation)) return storeWriteIdentity(bytes, requestId);
   return version.hashesWritesAsBytes ? new BytesWriteIdentity(operation) : identityOf(textHashOf(operation));
 }
 
@@ -174,6 +182,28 @@ function* runOnStore(
   return quotaCheck?.refusal ?? { kind: 'stored', outcome };
 }
 
+const requestExpired: Result = {
+  kind: 'refused',
+  refusal: 'request-expired',
+  detail:
+    'outcome unknown: this attempt was not executed, but the store has forgotten the request ids of calls that began at this time. ' +
+    'If the call is new, check the clock of the client',
+};
+
+const requestsFull: Result = {
+  kind: 'refused',
+  refusal: 'requests-full',
+  detail: 'not executed: this user has sent too many request ids within a minute; retry',
+};
+
+function isExpired({ requests }: State, name: string): boolean {
+  const startMs = startIn(name);
+  return startMs !== undefined && covers(requests.kept.forgotten, startMs);
+}
+
+const hasRoomForId = ({ version, requests, options }: State, { owner = noOwner }: Issuer): boolean =>
+  !version.keepsRequests || requests.kept.makeRoom(owner, keptRequestLimitsOf(options));
+
 function recordRequest(
   state: State,
   id: string,
@@ -185,9 +215,17 @@ function recordRequest(
   // The write is repeated if this group only had not adopted the lease.
   const lacksLease = result.kind === 'stored' && result.outcome === 'lease-not-found';
   if (lacksLease && state.administration.sharding?.map?.hasLanes === true) return;
-  const firstKey = state.version.hasShards ? firstKeyOf(operation) : undefined;
+  const { version, requests, administration, options } = state;
+  // Most clusters never have shards, and keys would take half of their table.
+  const needsKey = !version.keepsRequests || administration.sharding !== undefined;
+  const firstKey = needsKey ? (version.hasShards ? firstKeyOf(operation) : undefined) : '';
   const key = firstKey === undefined ? undefined : beginningOf(firstKey, borderLimitBytes);
-  state.requests.record(id, identity, result, key, state.version.hasOwners ? owner : noOwner);
+  if (!version.keepsRequests)
+    return requests.record(id, identity, result, key, version.hasOwners ? owner : noOwner);
+  requests.keep(
+    { id: idIn(id), startMs: startIn(id), owner: owner ?? noOwner, key, writeHash: identity.hash, result },
+    keptRequestLimitsOf(options),
+  );
 }
 
 function firstKeyOf(operation: Prepared): string | undefined {

@@ -1,8 +1,9 @@
 import { sameHash, emptyHash, Hasher, type Hash64 } from '../../runtime/hash.js';
-import { Reader } from '../../runtime/protobuf.js';
+import { Reader, varintBytes } from '../../runtime/protobuf.js';
 import { commandTags } from '../codec/encoded-write.js';
 import type { BytesWrite } from '../codec/write-decoder.js';
 import { textHashOf } from '../legacy/write-hash.js';
+import { hasStart } from '../sessions/request-name.js';
 import { kindNumbers } from '../sessions/session-entry.js';
 
 /** Distinguishes a copy of a write from another write with the same sequence. */
@@ -40,8 +41,10 @@ export class BytesWriteIdentity implements WriteIdentity {
   }
 }
 
-/** @param command encoded `store-write` */
-export function storeWriteIdentity(command: Uint8Array): WriteIdentity {
+/** @param whole encoded `store-write` */
+export function storeWriteIdentity(whole: Uint8Array, name = ''): WriteIdentity {
+  // A program that starts again may repeat its id with a new start. The name is the last field.
+  const command = hasStart(name) ? whole.subarray(0, -(1 + varintBytes(name.length) + name.length)) : whole;
   const reader = new Reader(command);
   // Copies of a write can differ in these fields.
   reader.skip(commandTags.batchSession);

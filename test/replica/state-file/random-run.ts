@@ -144,7 +144,15 @@ export class RandomRun {
         .map((key) => ({ key: Buffer.from(key, 'latin1'), value: Buffer.alloc(this.#oneOf([1, 2000]), 'm') }))
         .map((moved) => ({ ...moved, createRevision: 1, modRevision: revision, version: 2 }));
       const requests = Buffer.from(encodeChunk({ kind: 'requests', requests: [] }));
-      const piece = { versions, requests, base: revision, isLast: true, hasLongHistory: false, leases: [] };
+      const piece = {
+        versions,
+        forgotten: [],
+        requests,
+        base: revision,
+        isLast: true,
+        hasLongHistory: false,
+        leases: [],
+      };
       await this.#step(back, Step.EXPECT);
       await this.#step(back, Step.IMPORT, { piece: { ...piece, next: { ...cursorAt(end), pieces: 1 } } });
       isBack = this.random.below(3) > 0;

@@ -65,10 +65,12 @@ export interface Command {
     | //
     /** From state version 18 on. */
     { $case: "firstRevision"; value: FirstRevisionOperation }
+    | { $case: "forgetRequests"; value: ForgetRequestsOperation }
     | undefined;
   /**
    * Id with which a client without a session identifies a write, so that retries do
-   * not execute it again. Only on writes, from state version 4 on.
+   * not execute it again. Only on writes, from state version 4 on. From state version 18 on,
+   * a tab and the start of the call can follow, in decimal milliseconds since 1970.
    */
   requestId: string;
   /**
@@ -118,6 +120,14 @@ export interface RaiseVersionOperation {
  */
 export interface FirstRevisionOperation {
   revision: number;
+}
+
+/** ForgetRequestsOperation lets the state forget old request ids. */
+export interface ForgetRequestsOperation {
+  /** The proposer has known the ids up to this sequence for a minute. */
+  through: number;
+  /** If the state lacks the ids of an earlier cluster: no call of that cluster has a later start. */
+  lostThroughMs?: number | undefined;
 }
 
 /** KeyRange is a range of keys, which are bytes. */
@@ -407,6 +417,9 @@ export const Command: MessageFns<Command> = {
       case "firstRevision":
         FirstRevisionOperation.encode(message.kind.value, writer.uint32(250).fork()).join();
         break;
+      case "forgetRequests":
+        ForgetRequestsOperation.encode(message.kind.value, writer.uint32(258).fork()).join();
+        break;
     }
     if (message.requestId !== "") {
       writer.uint32(122).string(message.requestId);
@@ -660,6 +673,14 @@ export const Command: MessageFns<Command> = {
             message.kind = { $case: "firstRevision", value: FirstRevisionOperation.decode(reader, reader.uint32()) };
             continue;
           }
+          case 32: {
+            if (tag !== 258) {
+              break;
+            }
+
+            message.kind = { $case: "forgetRequests", value: ForgetRequestsOperation.decode(reader, reader.uint32()) };
+            continue;
+          }
           case 15: {
             if (tag !== 122) {
               break;
@@ -888,6 +909,63 @@ export const FirstRevisionOperation: MessageFns<FirstRevisionOperation> = {
             }
 
             message.revision = longToNumber(reader.uint64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseForgetRequestsOperation(): ForgetRequestsOperation {
+  return { through: 0, lostThroughMs: undefined };
+}
+
+export const ForgetRequestsOperation: MessageFns<ForgetRequestsOperation> = {
+  encode(message: ForgetRequestsOperation, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.through !== 0) {
+      writer.uint32(8).uint64(message.through);
+    }
+    if (message.lostThroughMs !== undefined) {
+      writer.uint32(16).uint64(message.lostThroughMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ForgetRequestsOperation {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseForgetRequestsOperation();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.through = longToNumber(reader.uint64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.lostThroughMs = longToNumber(reader.uint64());
             continue;
           }
         }

@@ -269,6 +269,14 @@ export interface Piece {
   isLast: boolean;
   hasLongHistory: boolean;
   leases: LeaseName[];
+  /** In the last piece: when the calls began whose request ids the source has forgotten. */
+  forgotten: Period[];
+}
+
+/** Period is in milliseconds since 1970, and includes both ends. */
+export interface Period {
+  fromMs: number;
+  throughMs: number;
 }
 
 export interface MovedVersion {
@@ -2149,6 +2157,7 @@ function createBasePiece(): Piece {
     isLast: false,
     hasLongHistory: false,
     leases: [],
+    forgotten: [],
   };
 }
 
@@ -2174,6 +2183,9 @@ export const Piece: MessageFns<Piece> = {
     }
     for (const v of message.leases) {
       LeaseName.encode(v!, writer.uint32(58).fork()).join();
+    }
+    for (const v of message.forgotten) {
+      Period.encode(v!, writer.uint32(66).fork()).join();
     }
     return writer;
   },
@@ -2245,6 +2257,71 @@ export const Piece: MessageFns<Piece> = {
             }
 
             message.leases.push(LeaseName.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.forgotten.push(Period.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBasePeriod(): Period {
+  return { fromMs: 0, throughMs: 0 };
+}
+
+export const Period: MessageFns<Period> = {
+  encode(message: Period, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.fromMs !== 0) {
+      writer.uint32(8).uint64(message.fromMs);
+    }
+    if (message.throughMs !== 0) {
+      writer.uint32(16).uint64(message.throughMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Period {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBasePeriod();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.fromMs = longToNumber(reader.uint64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.throughMs = longToNumber(reader.uint64());
             continue;
           }
         }

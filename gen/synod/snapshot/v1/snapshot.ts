@@ -19,7 +19,7 @@ import {
 } from "@grpc/grpc-js";
 import { AppendResponse, PutHashResponse, PutResponse } from "../../kv/v1/kv.js";
 import { Member, RequestLimits, SessionParameters, SnapshotChunk } from "../../peer/v1/peer.js";
-import { LeaseShare } from "../../shard/v1/state.js";
+import { LeaseShare, Period } from "../../shard/v1/state.js";
 
 export const protobufPackage = "synod.snapshot.v1";
 
@@ -65,6 +65,9 @@ export interface Part {
     | //
     /** In a group of a cluster with shards, from state version 14 on. It precedes the leases. */
     { $case: "borders"; value: Borders }
+    | //
+    /** From state version 18 on. It follows the requests. */
+    { $case: "keptRequests"; value: KeptRequests }
     | undefined;
 }
 
@@ -222,6 +225,7 @@ export interface Reply {
     | { $case: "requestIdReused"; value: RequestIdReused }
     | { $case: "noSpace"; value: NoSpace }
     | { $case: "notHere"; value: NotHere }
+    | { $case: "responseLost"; value: ResponseLost }
     | undefined;
   /** Hash of the write (8 bytes). Absent if the write was applied in state version 1. */
   writeHash?: Buffer | undefined;
@@ -237,9 +241,58 @@ export interface NotHere {
   detail: string;
 }
 
+/** ResponseLost stands for a long reply that was dropped. From state version 18 on. */
+export interface ResponseLost {
+  detail: string;
+}
+
+/** KeptRequests has consecutive blocks of request ids. */
+export interface KeptRequests {
+  blocks: KeptBlock[];
+  /** When the calls began whose ids are forgotten. Only in the first such chunk. */
+  forgotten: Period[];
+}
+
+export interface KeptBlock {
+  /** Sequence of the first record. */
+  first: number;
+  /** An encoded KeptRecords. */
+  records: Buffer;
+}
+
+export interface KeptRecords {
+  records: KeptRecord[];
+}
+
+/** KeptRecord is a write that has a request id, with its result if that is short. */
+export interface KeptRecord {
+  id: string;
+  /** When the call began, in milliseconds since 1970. */
+  startMs?:
+    | number
+    | undefined;
+  /** As Issuer.owner. */
+  owner: number;
+  /** As Request.key. If it is empty, the record moves with every range. */
+  key?:
+    | Buffer
+    | undefined;
+  /** The halves of the hash of the write. */
+  writeHashFirst: number;
+  writeHashSecond: number;
+  /** Of the result: 1 put, 2 append, 3 put_hash, 4 a refusal, 5 stored. */
+  kind: number;
+  /** As in Stored. */
+  revision: number;
+  changes: number;
+  refusal: string;
+  /** The previous value, the detail of a refusal, or Stored.succeeded in the digits 0 and 1. */
+  text: string;
+}
+
 /**
  * Requests are ordered by the sequences of their replies, which count them. They exist
- * from state version 4 on.
+ * from state version 4 on. From state version 18 on, a snapshot has only those with long replies.
  */
 export interface Requests {
   requests: Request[];
@@ -502,6 +555,9 @@ export const Part: MessageFns<Part> = {
       case "borders":
         Borders.encode(message.kind.value, writer.uint32(90).fork()).join();
         break;
+      case "keptRequests":
+        KeptRequests.encode(message.kind.value, writer.uint32(98).fork()).join();
+        break;
     }
     return writer;
   },
@@ -605,6 +661,14 @@ export const Part: MessageFns<Part> = {
             }
 
             message.kind = { $case: "borders", value: Borders.decode(reader, reader.uint32()) };
+            continue;
+          }
+          case 12: {
+            if (tag !== 98) {
+              break;
+            }
+
+            message.kind = { $case: "keptRequests", value: KeptRequests.decode(reader, reader.uint32()) };
             continue;
           }
         }
@@ -1581,6 +1645,9 @@ export const Reply: MessageFns<Reply> = {
       case "notHere":
         NotHere.encode(message.result.value, writer.uint32(90).fork()).join();
         break;
+      case "responseLost":
+        ResponseLost.encode(message.result.value, writer.uint32(98).fork()).join();
+        break;
     }
     if (message.writeHash !== undefined) {
       writer.uint32(50).bytes(message.writeHash);
@@ -1681,6 +1748,14 @@ export const Reply: MessageFns<Reply> = {
             message.result = { $case: "notHere", value: NotHere.decode(reader, reader.uint32()) };
             continue;
           }
+          case 12: {
+            if (tag !== 98) {
+              break;
+            }
+
+            message.result = { $case: "responseLost", value: ResponseLost.decode(reader, reader.uint32()) };
+            continue;
+          }
           case 6: {
             if (tag !== 50) {
               break;
@@ -1779,6 +1854,380 @@ export const NotHere: MessageFns<NotHere> = {
             }
 
             message.detail = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseResponseLost(): ResponseLost {
+  return { detail: "" };
+}
+
+export const ResponseLost: MessageFns<ResponseLost> = {
+  encode(message: ResponseLost, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.detail !== "") {
+      writer.uint32(10).string(message.detail);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ResponseLost {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseResponseLost();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.detail = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseKeptRequests(): KeptRequests {
+  return { blocks: [], forgotten: [] };
+}
+
+export const KeptRequests: MessageFns<KeptRequests> = {
+  encode(message: KeptRequests, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.blocks) {
+      KeptBlock.encode(v!, writer.uint32(10).fork()).join();
+    }
+    for (const v of message.forgotten) {
+      Period.encode(v!, writer.uint32(18).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): KeptRequests {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseKeptRequests();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.blocks.push(KeptBlock.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.forgotten.push(Period.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseKeptBlock(): KeptBlock {
+  return { first: 0, records: Buffer.alloc(0) };
+}
+
+export const KeptBlock: MessageFns<KeptBlock> = {
+  encode(message: KeptBlock, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.first !== 0) {
+      writer.uint32(8).uint64(message.first);
+    }
+    if (message.records.length !== 0) {
+      writer.uint32(18).bytes(message.records);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): KeptBlock {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseKeptBlock();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.first = longToNumber(reader.uint64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.records = Buffer.from(reader.bytes());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseKeptRecords(): KeptRecords {
+  return { records: [] };
+}
+
+export const KeptRecords: MessageFns<KeptRecords> = {
+  encode(message: KeptRecords, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.records) {
+      KeptRecord.encode(v!, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): KeptRecords {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseKeptRecords();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.records.push(KeptRecord.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseKeptRecord(): KeptRecord {
+  return {
+    id: "",
+    startMs: undefined,
+    owner: 0,
+    key: undefined,
+    writeHashFirst: 0,
+    writeHashSecond: 0,
+    kind: 0,
+    revision: 0,
+    changes: 0,
+    refusal: "",
+    text: "",
+  };
+}
+
+export const KeptRecord: MessageFns<KeptRecord> = {
+  encode(message: KeptRecord, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.id !== "") {
+      writer.uint32(10).string(message.id);
+    }
+    if (message.startMs !== undefined) {
+      writer.uint32(16).uint64(message.startMs);
+    }
+    if (message.owner !== 0) {
+      writer.uint32(24).uint64(message.owner);
+    }
+    if (message.key !== undefined) {
+      writer.uint32(34).bytes(message.key);
+    }
+    if (message.writeHashFirst !== 0) {
+      writer.uint32(40).uint32(message.writeHashFirst);
+    }
+    if (message.writeHashSecond !== 0) {
+      writer.uint32(48).uint32(message.writeHashSecond);
+    }
+    if (message.kind !== 0) {
+      writer.uint32(56).uint32(message.kind);
+    }
+    if (message.revision !== 0) {
+      writer.uint32(64).uint64(message.revision);
+    }
+    if (message.changes !== 0) {
+      writer.uint32(72).uint64(message.changes);
+    }
+    if (message.refusal !== "") {
+      writer.uint32(82).string(message.refusal);
+    }
+    if (message.text !== "") {
+      writer.uint32(90).string(message.text);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): KeptRecord {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseKeptRecord();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.id = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.startMs = longToNumber(reader.uint64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.owner = longToNumber(reader.uint64());
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.key = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.writeHashFirst = reader.uint32();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.writeHashSecond = reader.uint32();
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.kind = reader.uint32();
+            continue;
+          }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.revision = longToNumber(reader.uint64());
+            continue;
+          }
+          case 9: {
+            if (tag !== 72) {
+              break;
+            }
+
+            message.changes = longToNumber(reader.uint64());
+            continue;
+          }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.refusal = reader.string();
+            continue;
+          }
+          case 11: {
+            if (tag !== 90) {
+              break;
+            }
+
+            message.text = reader.string();
             continue;
           }
         }

@@ -7,6 +7,7 @@ export const sections = {
   chunks: 'c',
   rest: 'd',
   counters: 'e',
+  requestIds: 'i',
   keys: 'k',
   leases: 'l',
   deletions: 'p',
