@@ -57,7 +57,7 @@ export interface ReplicaSettings extends ProtectionGaps {
   readonly maximumStateVersion?: number;
   /** For tests: smaller limits of the store's history. */
   readonly historyLimits?: HistoryLimits;
-  readonly keptRequestLimits?: KeptRequestLimits;
+  readonly keptRequestLimits?: KeptRequestLimits | undefined;
   /** For tests: a smaller limit of the history once the versioned store is used. */
   readonly usedHistoryLimitBytes?: number;
   /** For tests: fewer fragments in each chunk of a snapshot. */

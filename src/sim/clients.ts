@@ -12,6 +12,7 @@ import type { SimulatedProcess } from './core/process.js';
 import type { Simulation } from './core/simulation.js';
 import { logUniform } from './faults/schedule.js';
 import { PlainClient, type CallableClient } from './plain-client.js';
+import { TimedCalls } from './timed-calls.js';
 import type { ClientPlan, Plan } from './plan.js';
 
 /** Range of short deadlines, in milliseconds. */
@@ -168,6 +169,9 @@ export class Clients {
               ),
               process.clock,
               index === repeatingClient && this.#remembersRequests ? random : undefined,
+              index === repeatingClient && this.#plan.keptRequestLimits
+                ? new TimedCalls(this.#simulation, process, random)
+                : undefined,
             )
           : this.#cluster.clerk(host, process, index),
       workload: new Workload({

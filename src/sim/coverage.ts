@@ -114,6 +114,7 @@ const quorumEngineCounters = [
   'replicas replaced',
   'changes of the voters',
   'disks of removed replicas wiped',
+  'late attempts refused',
 ];
 
 const required: Record<AnyEngineName, readonly string[]> = {

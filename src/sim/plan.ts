@@ -1,4 +1,4 @@
-import type { SessionParameters } from '../state/limits.js';
+import type { KeptRequestLimits, SessionParameters } from '../state/limits.js';
 import type { AnyEngineName } from '../replica/engine/engine.js';
 import type { LimitsProposal } from '../replica/membership/handshake.js';
 import type { LogLimits } from '../replica/snapshots/compactor.js';
@@ -62,6 +62,8 @@ export interface Plan {
   readonly sliceLimits: SliceLimits | undefined;
   /** In every third seed, a slot postpones all appends, range deletions and expiries but its first. */
   readonly slotLimitBytes: number | undefined;
+  /** In most runs of one group without an upgrade or a restore, calls state their start, and the table of ids is tiny. */
+  readonly keptRequestLimits: KeptRequestLimits | undefined;
   readonly logLimits: LogLimits;
   /** In every other seed, the state moves to a state file early in the run. */
   readonly stateMemoryBytes: number | undefined;
@@ -98,6 +100,13 @@ const additionalReplicas = { count: 2, everySeeds: 5 };
 const memberChangesEverySeeds = 7;
 /** Each slot ends a slice, and so does every second key of a command. Messages and requests arrive in the pauses. */
 const tinySlices: SliceLimits = { items: 2, bytes: 1024, pauseMs: 2 };
+const tinyRequestTable: KeptRequestLimits = {
+  bytes: 600,
+  blockBytes: 80,
+  leastCount: 1,
+  ageMs: 1000,
+  aheadMs: 200,
+};
 const minClients = 4;
 const maxClients = 16;
 /** Small segments are deleted sooner. */
@@ -123,6 +132,12 @@ export function drawPlan(options: SimulationOptions): Plan {
   const faults = archive
     ? drawArchiveFaults(random, safetyPhaseMs)
     : drawFaults({ engine, replicas, groups, faultPolicy, changesMembers, safetyPhaseMs, random });
+  // Earlier state versions take no start, and replicas send ids without one to other groups. Such ids need a whole minute.
+  const forgetsRequests =
+    engine !== 'primary-backup' &&
+    groups === 1 &&
+    faults.every(({ kind }) => kind !== 'upgrade' && kind !== 'restore') &&
+    deriveSeed(seed, 'request ids') % 3 > 0;
   return {
     engine,
     seed,
@@ -142,6 +157,7 @@ export function drawPlan(options: SimulationOptions): Plan {
     checkpointIntervalSlots: 8 + random.below(9),
     sliceLimits: deriveSeed(seed, 'slices') % 2 === 0 ? tinySlices : undefined,
     slotLimitBytes: deriveSeed(seed, 'slot limit') % 3 === 0 ? 1 : undefined,
+    keptRequestLimits: forgetsRequests ? tinyRequestTable : undefined,
     logLimits: { slots: 12 + random.below(25), bytes: 64 * 1024 },
     stateMemoryBytes:
       deriveSeed(seed, 'state file') % 2 === 0 ? 2000 + (deriveSeed(seed, 'memory') % 8000) : undefined,

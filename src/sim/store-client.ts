@@ -28,6 +28,8 @@ const pauseMs = 500;
 
 /** Errors that a store may answer to correct requests. `NOT_AVAILABLE`: the cluster still has earlier software. */
 const expectedReasons: readonly (CallReason | undefined)[] = [
+  'REQUEST_EXPIRED',
+  'RESPONSE_LOST',
   undefined,
   'REVISION_COMPACTED',
   'NOT_AVAILABLE',

@@ -17,6 +17,8 @@ export interface ClientEnds extends MethodEnds {
   readonly hasEtcd: boolean;
   /** See `groupKey`. */
   readonly sessionGroup?: string;
+  /** Adds the start of its call to a request id. */
+  readonly withStart?: ((requestId: string) => string) | undefined;
 }
 
 type Headers = Record<string, string | undefined>;
@@ -57,7 +59,10 @@ export class ApiTransport {
       ...{ ...this.ends, name, mayDuplicate: false },
       handle: ({ request, headers }, signal) => handle(request, this.#context(headers, signal)),
     });
-    return (request, options) => call({ request, headers: { ...headersOf(options), ...fixed } }, options);
+    return (request, options) => {
+      const requestId = options.requestId && (this.ends.withStart?.(options.requestId) ?? options.requestId);
+      return call({ request, headers: { ...headersOf({ ...options, requestId }), ...fixed } }, options);
+    };
   }
 
   /** Returns a function that opens streams. @param isWatch whether the client waits without a timeout, and can be slow */

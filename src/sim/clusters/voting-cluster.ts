@@ -22,6 +22,8 @@ import { clerkConnection } from './client-connection.js';
 import type { Operator, SimulatedCluster } from './cluster.js';
 import { MemberChanges } from './member-changes.js';
 import { restoreBackup, saveBackup, type RestoredBackup } from './restore.js';
+import { epochMs } from '../monitors/trail-times.js';
+import { startsOfCalls } from '../timed-calls.js';
 import { transportFrom } from './peer-transport.js';
 import { Replacement } from './replacement.js';
 import { isExcused, isFinal } from './server-errors.js';
@@ -254,6 +256,7 @@ export class VotingCluster implements SimulatedCluster, Operator {
 
   clientEnds(clientHost: string, process: SimulatedProcess, first: number): ClientEnds[] {
     const hosts = this.#hosts.map((_, index) => this.#host(first + index));
+    const withStart = this.#options.keptRequestLimits && startsOfCalls(this.#simulation);
     return hosts.map((host) => ({
       network: this.#simulation.network,
       from: clientHost,
@@ -262,6 +265,7 @@ export class VotingCluster implements SimulatedCluster, Operator {
       callee: () => replicaOf(host)?.process,
       api: () => runningAt(host).api,
       hasEtcd: true,
+      withStart,
     }));
   }
 
@@ -372,6 +376,7 @@ export class VotingCluster implements SimulatedCluster, Operator {
       logLimits: this.#options.logLimits,
       checkpointIntervalSlots: this.#options.checkpointIntervalSlots,
       slotLimitBytes: this.#options.slotLimitBytes,
+      keptRequestLimits: this.#options.keptRequestLimits,
       sliceLimits: this.#options.sliceLimits,
       pieceBytes: this.#options.group?.pieceBytes,
       purgeDelayMs: this.#options.group?.purgeDelayMs,
@@ -386,7 +391,7 @@ export class VotingCluster implements SimulatedCluster, Operator {
       roundTimeoutMs,
       electionTimeoutMs: this.#options.electionTimeoutMs ?? electionTimeoutMs,
       clock: process.clock,
-      unixTimeMs: () => trails?.times.unixTimeMsOn(host.machine) ?? process.clock.now(),
+      unixTimeMs: () => trails?.times.unixTimeMsOn(host.machine) ?? epochMs + this.#simulation.time.nowMs,
       random,
       logger: recordingLogger(recording, host.machine.host, logger),
       onFailure: (error) => this.#onServerStopped(host, process, error),

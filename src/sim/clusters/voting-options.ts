@@ -23,7 +23,12 @@ export interface GroupOptions {
 
 export interface VotingClusterOptions extends Pick<
   ReplicaSettings,
-  'proposedLimits' | 'stateMemoryBytes' | 'slotLimitBytes' | 'diskQueueBytes' | 'usedHistoryLimitBytes'
+  | 'proposedLimits'
+  | 'stateMemoryBytes'
+  | 'slotLimitBytes'
+  | 'keptRequestLimits'
+  | 'diskQueueBytes'
+  | 'usedHistoryLimitBytes'
 > {
   readonly engine: EngineName;
   readonly replicaCount: number;

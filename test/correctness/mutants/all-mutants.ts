@@ -17,6 +17,7 @@ import { primaryBackupMutants } from './primary-backup.js';
 import { quotaMutants } from './quotas.js';
 import { readMutants } from './reads.js';
 import { reportedVoteMutants } from './reported-votes.js';
+import { requestIdMutants } from './request-ids.js';
 import { requestQueueMutants } from './request-queue.js';
 import { shardMutants } from './shards.js';
 import { stateFileMutants } from './state-file.js';
@@ -41,6 +42,7 @@ export const mutants: readonly Mutant[] = [
   ...copiedRowMutants,
   ...neighbourMutants,
   ...requestQueueMutants,
+  ...requestIdMutants,
   ...apiMutants,
   ...upgradeMutants,
   ...membershipMutants,

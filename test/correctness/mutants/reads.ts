@@ -133,7 +133,11 @@ export const readMutants: readonly Mutant[] = [
     rule: 'R8: the result of a write with a request id is recorded, so that no copy of it runs',
     engine,
     edits: [
-      { file: 'state/sessions/recent-requests.js', find: 'queue.requests.set(id, request);', replace: '' },
+      {
+        file: 'state/writes/apply.js',
+        find: 'if (isRecordable) recordRequest(',
+        replace: 'if (false) recordRequest(',
+      },
     ],
   },
   {

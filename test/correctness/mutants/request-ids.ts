@@ -1,0 +1,60 @@
+import type { Mutant } from './mutant.js';
+
+const breaking =
+  (rule: string, detectedBy?: string) =>
+  (name: string, file: string, find: string, replace: string): Mutant => ({
+    name,
+    rule,
+    engine: 'omnipaxos',
+    ...(detectedBy !== undefined && { detectedBy }),
+    edits: [{ file: `${file}.js`, find, replace }],
+  });
+
+const never = 'R8: a call that states its start never runs again';
+const minute = 'R8: a request id is remembered for a minute';
+const [simulated, directed] = [breaking(never), breaking(never, 'sim/late-attempts')];
+const kept = 'state/sessions/kept-requests';
+const ages = 'replica/requests/request-ages';
+
+export const requestIdMutants: readonly Mutant[] = [
+  simulated('start-forgotten-with-its-id', kept, 'this.addForgotten(starts);', ''),
+  simulated('late-attempt-runs', 'state/writes/apply', 'isNew && isExpired(state, requestId)', 'false'),
+  simulated(
+    'gap-closed-without-its-start',
+    'state/sessions/forgotten-starts',
+    '(periods.pop() ?? step).fromMs',
+    '(periods.pop(), step).fromMs',
+  ),
+  directed(
+    'forgotten-starts-stay',
+    'state/shards/pieces',
+    'requests.kept.addForgotten(piece.forgotten);',
+    ';',
+  ),
+  directed('id-from-before-shards-stays', 'state/shards/pieces', "key === '' ||", ''),
+  directed(
+    'restore-trusts-its-ids',
+    'state/machine',
+    'this.#state.requests.kept.addForgotten([allTime]);',
+    '',
+  ),
+  directed('start-sent-to-earlier-version', ages, '!state.version.keepsRequests', 'false'),
+  directed(
+    'start-moved-to-earlier-version',
+    'replica/shards/local-group',
+    'needsKeptRequests(piece))',
+    'false)',
+  ),
+  breaking(minute, 'sim/late-attempts')(
+    'young-id-forgotten',
+    ages,
+    '>= limits.ageMs)',
+    '>= limits.ageMs / 2)',
+  ),
+  breaking(minute, 'state/sessions/kept-requests')(
+    'id-alone-makes-room',
+    kept,
+    'this.#full[0]?.isTimed !== true',
+    'false',
+  ),
+];

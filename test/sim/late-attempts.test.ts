@@ -1,0 +1,197 @@
+import { expect } from 'chai';
+import { KVServiceService as keyValues } from '../../gen/synod/kv/v1/kv.js';
+import { ShardServiceService as shards } from '../../gen/synod/shard/v1/shard.js';
+import { toCallError } from '../../src/rpc/call-error.js';
+import { ApiTransport } from '../../src/sim/clusters/api-transport.js';
+import type { VotingCluster } from '../../src/sim/clusters/voting-cluster.js';
+import { epochMs } from '../../src/sim/monitors/trail-times.js';
+import { keptRequestLimits } from '../../src/state/limits.js';
+import { requestName } from '../../src/state/sessions/request-name.js';
+import { mapOf } from '../../src/state/shards/map-versions.js';
+import { seed } from '../support/run-settings.js';
+import { SimulatedGroups } from '../support/simulated-groups.js';
+
+const limits = {
+  ...keptRequestLimits,
+  bytes: 3000,
+  blockBytes: 100,
+  leastCount: 1,
+  ageMs: 6000,
+  aheadMs: 500,
+};
+
+class World {
+  readonly groups: SimulatedGroups;
+  #others = 0;
+
+  constructor(engine: 'omnipaxos' | 'paxos' = 'omnipaxos', earlierStateVersion?: number) {
+    this.groups = new SimulatedGroups(engine, seed, earlierStateVersion, {
+      keptRequestLimits: limits,
+      electionTimeoutMs: 500,
+    });
+  }
+
+  /** A name for a call that begins now. */
+  name(id: string) {
+    return requestName(id, Math.floor(epochMs + this.groups.control.simulation.time.nowMs));
+  }
+
+  /** Returns "ok" or the reason of the refusal. */
+  async append(key: string, requestId: string, cluster = this.groups.root): Promise<string> {
+    const { control } = this.groups;
+    const process = control.simulation.newProcess(`client-${(this.#others += 1)}`);
+    const transport = new ApiTransport({
+      ...cluster.clientEnds(process.name, process, this.#others)[0]!,
+      withStart: undefined,
+    });
+    const call = transport.unary(keyValues.append)(
+      { key, value: 'x', session: undefined },
+      { timeoutMs: 20_000, requestId },
+    );
+    const outcome = await control.run(
+      call.then(
+        () => 'ok',
+        (error: unknown) => toCallError(error).reason,
+      ),
+    );
+    if (outcome !== 'NOT_PROPOSED') return outcome;
+    await control.pass(100);
+    return this.append(key, requestId, cluster);
+  }
+
+  async fill(key: string, count: number) {
+    for (let index = 0; index < count; index += 1)
+      expect(await this.append(key, this.name(`other-${this.#others}`))).to.equal('ok');
+  }
+
+  async valueOf(key: string, cluster = this.groups.root) {
+    return (await this.groups.call(cluster, keyValues.get, { key })).value;
+  }
+
+  async join(): Promise<VotingCluster> {
+    const { groups } = this;
+    const [root, two] = [groups.root, await groups.add('two')];
+    await groups.call(root, shards.allow, { prefix: Buffer.from('t/'), depth: 1 });
+    await groups.call(root, shards.balance, { isOn: false });
+    await groups.call(root, shards.join, { peerAddresses: [two.machines[0]!.host] });
+    return two;
+  }
+
+  async moveTo(group: number) {
+    const { groups } = this;
+    await groups.call(groups.root, shards.move, {
+      prefix: Buffer.from('t/a/'),
+      action: { $case: 'group', value: group },
+    });
+    await groups.control.until(() => mapOf(groups.latest(groups.root).group.sharding).moves.length === 0);
+  }
+
+  async upgrade(cluster: VotingCluster) {
+    const { groups } = this;
+    for (const machine of cluster.machines) {
+      machine.endProcess('kill');
+      cluster.upgrade(machine);
+      cluster.boot(machine);
+      await groups.control.until(() => cluster.isUp);
+    }
+    await groups.control.until(() =>
+      groups.replicasOf(cluster).every(({ group }) => group.options.state.version.number > 17),
+    );
+  }
+}
+
+describe('a late attempt', () => {
+  for (const engine of ['omnipaxos', 'paxos'] as const)
+    it(`with an id alone is recognized for the whole age, also after a restart, with ${engine}`, async () => {
+      const world = new World(engine);
+      const { groups } = world;
+      await groups.start(groups.root);
+      let count = 0;
+      while ((await world.append('k', `id-${count}`)) === 'ok') count += 1;
+      expect(await world.append('k', 'refused')).to.equal('QUEUE_FULL');
+      await groups.control.pass(0.6 * limits.ageMs);
+      groups.kill(groups.root);
+      await groups.start(groups.root);
+      await groups.control.pass(0.6 * limits.ageMs);
+      expect([await world.append('k', 'id-0'), await world.append('k', 'refused')]).to.deep.equal([
+        'ok',
+        'QUEUE_FULL',
+      ]);
+      expect(await world.valueOf('k')).to.have.length(count);
+
+      await groups.control.pass(0.6 * limits.ageMs);
+      await world.append('k', 'id-0');
+      await groups.control.pass(200);
+      expect(await world.append('k', 'refused')).to.equal('ok');
+    });
+
+  it('does not run at the group to which its key has moved, whether its id was forgotten or not', async () => {
+    const world = new World();
+    await world.groups.start(world.groups.root);
+    const [forgotten, beforeShards] = [world.name('forgotten'), 'before shards'];
+    await world.append('t/a/k', forgotten);
+    await world.fill('other', 60);
+    await world.append('t/a/k', beforeShards);
+    await world.join();
+    const known = world.name('known');
+    await world.append('t/a/k', known);
+    await world.moveTo(2);
+    const outcomes = [];
+    for (const name of [forgotten, beforeShards, known, world.name('new')])
+      outcomes.push(await world.append('t/a/k', name));
+    expect(outcomes).to.deep.equal(['REQUEST_EXPIRED', 'ok', 'ok', 'ok']);
+    expect(await world.valueOf('t/a/k')).to.equal('xxxx');
+
+    await world.fill('t/a/other', 1);
+    const atTwo = world.name('at two');
+    await world.append('t/a/k', atTwo);
+    await world.moveTo(1);
+    expect(await world.append('t/a/k', atTwo)).to.equal('ok');
+    expect(await world.valueOf('t/a/k')).to.equal('xxxxx');
+  });
+
+  it('does not run in a restored cluster, which soon takes new calls', async () => {
+    const world = new World();
+    const { groups } = world;
+    await groups.start(groups.root);
+    const saved = world.name('saved');
+    await world.append('k', saved);
+    const backup = await groups.save(groups.root);
+    const lost = world.name('lost');
+    await world.append('k', lost);
+    groups.kill(groups.root);
+    const restored = await groups.restore('new', backup);
+    await groups.control.pass(2 * limits.aheadMs);
+    const outcomes = [];
+    for (const name of [world.name('new'), saved, lost])
+      outcomes.push(await world.append('k', name, restored));
+    expect(outcomes).to.deep.equal(['ok', 'ok', 'REQUEST_EXPIRED']);
+    expect(await world.valueOf('k', restored)).to.equal('xx');
+  });
+
+  it('is not accepted by a group that is not upgraded, nor is its id moved there', async () => {
+    const world = new World('omnipaxos', 17);
+    const { groups } = world;
+    await groups.start(groups.root);
+    const two = await world.join();
+    await world.moveTo(2);
+    await world.upgrade(groups.root);
+    expect(await world.append('t/a/k', world.name('early'))).to.equal('NOT_AVAILABLE');
+    await world.moveTo(1);
+    await groups.control.pass(2 * limits.aheadMs);
+    const name = world.name('timed');
+    expect(await world.append('t/a/k', name)).to.equal('ok');
+    await groups.call(groups.root, shards.move, {
+      prefix: Buffer.from('t/a/'),
+      action: { $case: 'group', value: 2 },
+    });
+    await groups.control.pass(3000);
+    expect(await world.append('t/a/k', name)).to.equal('ok');
+    await world.upgrade(two);
+    await world.groups.control.until(
+      () => mapOf(groups.latest(groups.root).group.sharding).moves.length === 0,
+    );
+    expect(await world.append('t/a/k', name)).to.equal('ok');
+    expect(await world.valueOf('t/a/k')).to.equal('x');
+  });
+});
