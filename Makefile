@@ -108,6 +108,7 @@ package: build ## pack the npm packages synod and synod-client into build/
 	npm pack --silent --pack-destination build . ./build/synod-client
 
 include release/release.mk
+include clients/go/go.mk
 
 .PHONY: code-cache
 # The bytecode of a bundle fits only the version of Node.js that wrote it. This writes it again, with the one in PATH.
@@ -190,8 +191,9 @@ test-page: build-tests ## test the web pages in a browser; needs chromium, or it
 	@$(call run_tests,$(MOCHA) --jobs 2,$(call tests_in,page))
 
 # The pinned etcd, and the load generator of the benchmark.
-build/go/.built: $(call files_below,bench/etcd)
-	go build -C bench/etcd -o $(CURDIR)/$(@D)/ . ./load ./delay ./volume go.etcd.io/etcd/etcdutl/v3
+build/go/.built: $(call files_below,bench/etcd) $(GO_CLIENT_SOURCES)
+	go build -C bench/etcd -o $(CURDIR)/$(@D)/ . ./delay ./volume go.etcd.io/etcd/etcdutl/v3
+	go build -C bench/etcd/load -o $(CURDIR)/$(@D)/load .
 	@touch $@
 
 # The older versions of etcd from which a move is tested. Only soak tests use them.
@@ -204,8 +206,7 @@ interop: $(if $(if $(FILES),$(filter test/external/differential/%.soak.test.ts,$
 
 build/interop/.built: $(filter-out %.ts test/external/interop/package-tools/%,$(call files_below,test/external/interop)) | build/go/.built build/interop/.shared
 	cd test/external/interop/go && go build -o $(CURDIR)/build/interop/client .
-	cd test/external/interop/etcd && go build -o $(CURDIR)/build/interop/etcd/client . && \
-	  go build -o $(CURDIR)/build/interop/etcd/etcdctl go.etcd.io/etcd/etcdctl/v3
+	cd test/external/interop/etcd && go build -o $(CURDIR)/build/interop/etcd/etcdctl go.etcd.io/etcd/etcdctl/v3
 	ln -sf ../../go/etcd ../../go/etcdutl $(@D)/etcd/
 	rm -rf $(@D)/java
 	mvn --quiet --file test/external/interop/java dependency:copy-dependencies -DoutputDirectory=$(CURDIR)/build/interop/java/lib

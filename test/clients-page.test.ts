@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { readFileSync } from 'node:fs';
 
 /** The programs that `make interop` runs. */
-const programs = ['etcd/repeat.go', 'node/repeat.js', 'python/repeat.py', 'java/src/RepeatWrites.java'];
+const programs = ['node/repeat.js', 'python/repeat.py', 'java/src/RepeatWrites.java'];
 
 describe('docs/develop/clients.md', () => {
   it('links to the interceptors that are tested', () => {

@@ -211,7 +211,7 @@ describe('clients of etcd', () => {
     const endpoints = cluster.addresses.join();
     const seconds = '8';
     const clients = Promise.all([
-      runClient(`${programs}/etcd/client`, endpoints, 'go', seconds),
+      runClient('build/clients/go/interop', endpoints, 'go', seconds),
       runClient('node', `${programs}/node/client.js`, endpoints, 'node', seconds),
       runClient(
         'java',

@@ -1,4 +1,4 @@
-// Uses a cluster through the official Go client of etcd, while replicas may fail: main ENDPOINTS PREFIX SECONDS. Prints what went wrong.
+// Interop uses a cluster as a program for etcd does, while replicas may fail: interop ENDPOINTS PREFIX SECONDS. Prints what went wrong.
 package main
 
 import (
@@ -14,7 +14,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/client/v3/concurrency"
 	"go.uber.org/zap"
-	"google.golang.org/grpc"
+	synod "synod.invalid/synod.git/clients/go"
 )
 
 const callLimit = 2 * time.Minute
@@ -160,11 +160,10 @@ func expire(ctx context.Context, client *clientv3.Client, key string) error {
 }
 
 func run(endpoints []string, prefix string, duration time.Duration) error {
-	client, err := clientv3.New(clientv3.Config{
+	client, err := synod.New(clientv3.Config{
 		Endpoints:   endpoints,
 		DialTimeout: callLimit,
 		Logger:      zap.NewNop(),
-		DialOptions: []grpc.DialOption{grpc.WithChainUnaryInterceptor(repeatWrites)},
 	})
 	if err != nil {
 		return err
