@@ -14,6 +14,7 @@ export interface Options {
   readonly dataDir: string;
   readonly page?: string;
   readonly trail?: boolean;
+  readonly goClient?: boolean;
 }
 
 const names = [...rowNames, 'failover', 'sick-member', 'volumes', 'bulk'];
@@ -86,6 +87,10 @@ export const parseOptions = (commandArguments: readonly string[]): Options =>
     )
     .option('--scale <factor>', 'shrink the data and the work, to test the benchmark itself', parseScale, 1)
     .option('--trail', 'give each replica of this build an audit trail; "--baseline ." then shows its cost')
+    .option(
+      '--go-client',
+      'load this build through the Go client of Synod; "--baseline ." then shows its cost',
+    )
     .addOption(dataDirOption())
     .option('--page <file>', 'replace the results in this page', parsePage)
     .parse(commandArguments, { from: 'user' })

@@ -18,6 +18,7 @@ import { etcd } from './systems/etcd.js';
 import { installKubernetes } from './systems/kubernetes.js';
 import { goProgram, ownCheckout, run } from './systems/programs.js';
 import { programIn, synod, synodWithTrails } from './systems/synod.js';
+import { withGoClient } from './systems/system.js';
 import { Workspace } from './systems/workspace.js';
 import { selectSeries } from './workloads.js';
 
@@ -26,7 +27,9 @@ interface Part {
   readonly measure: (run: Run) => Promise<void>;
 }
 
-const { baseline, only, page, scale, seconds, dataDir, trail } = parseOptions(process.argv.slice(2));
+const { baseline, only, page, scale, seconds, dataDir, trail, goClient } = parseOptions(
+  process.argv.slice(2),
+);
 const workspace = new Workspace(dataDir);
 
 const parts: readonly Part[] = [
@@ -53,7 +56,7 @@ async function main(): Promise<boolean> {
   const ownSystem = trail ? synodWithTrails(workspace) : synod(workspace);
   const otherSystem =
     baseline === undefined ? etcd(workspace, goProgram('etcd')) : synod(workspace, 'baseline', baseline);
-  const own = { ...ownSystem, ...noResults() };
+  const own = { ...(goClient ? withGoClient(ownSystem) : ownSystem), ...noResults() };
   const other = { ...otherSystem, ...noResults() };
   const versions = [`${own.name} ${own.version}`, `${other.name} ${other.version}`];
   if (only.includes('kubernetes')) versions.push(installKubernetes());

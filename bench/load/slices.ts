@@ -57,12 +57,13 @@ export async function runSlices(
   targets: readonly Target[],
   load: Load,
 ): Promise<Measured[]> {
-  const clusters = targets.map(({ name, ports, processes, certificates, apiServer }) => ({
+  const clusters = targets.map(({ name, ports, processes, certificates, apiServer, hasGoClient }) => ({
     name,
     endpoints: ports.map((port) => `127.0.0.1:${port}`),
     pids: processes.map(({ pid }) => pid),
     certificates,
     apiServer,
+    hasGoClient,
   }));
   const job = JSON.stringify({ clients: 64, valueBytes: 256, ...load, clusters });
   const output = await outputOf(workspace.spawn(goProgram('load'), [job]));

@@ -10,6 +10,8 @@ export interface Cluster {
   readonly hosts?: readonly string[];
   /** The directory that `synod certs` has filled, if the cluster uses TLS. */
   readonly certificates: string | undefined;
+  /** Whether the load comes through the client in clients/go. Default: through plain clientv3. */
+  readonly hasGoClient?: boolean;
 }
 
 /** Where the members run. They are numbered from 1. */
@@ -51,3 +53,8 @@ export const tlsFlags = (
   certificates === undefined
     ? []
     : Object.entries(files).map(([flag, file]) => `--${flag}=${certificates}/${file}`);
+
+export const withGoClient = (system: System): System => ({
+  ...system,
+  start: async (directory, settings) => ({ ...(await system.start(directory, settings)), hasGoClient: true }),
+});

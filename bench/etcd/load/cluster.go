@@ -11,6 +11,7 @@ import (
 	"go.etcd.io/etcd/client/pkg/v3/transport"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
+	synod "synod.invalid/synod.git/clients/go"
 )
 
 const (
@@ -26,6 +27,7 @@ type cluster struct {
 	Pids         []int
 	Certificates string
 	ApiServer    string
+	HasGoClient  bool
 
 	clients  []*clientv3.Client
 	runSlice func(slice int)
@@ -68,7 +70,11 @@ func (c *cluster) connect() {
 
 // newClient also sends a read, so that the first slice does not include the handshakes.
 func (c *cluster) newClient() *clientv3.Client {
-	client, err := clientv3.New(clientv3.Config{Endpoints: c.Endpoints, TLS: c.tlsConfig(), Logger: zap.NewNop()})
+	connect := clientv3.New
+	if c.HasGoClient {
+		connect = synod.New
+	}
+	client, err := connect(clientv3.Config{Endpoints: c.Endpoints, TLS: c.tlsConfig(), Logger: zap.NewNop()})
 	c.check(err)
 	c.send(client, clientv3.OpGet("ready"))
 	return client
