@@ -109,6 +109,7 @@ package: build ## pack the npm packages synod and synod-client into build/
 
 include release/release.mk
 include clients/go/go.mk
+include clients/python/python.mk
 
 .PHONY: code-cache
 # The bytecode of a bundle fits only the version of Node.js that wrote it. This writes it again, with the one in PATH.
@@ -204,20 +205,27 @@ build/etcd/%/.built: test/external/differential/etcd/%/go.mod test/external/diff
 
 interop: $(if $(if $(FILES),$(filter test/external/differential/%.soak.test.ts,$(FILES)),$(SYNOD_EXHAUSTIVE)),build/etcd/3.5/.built build/etcd/3.6/.built)
 
-build/interop/.built: $(filter-out %.ts test/external/interop/package-tools/%,$(call files_below,test/external/interop)) | build/go/.built build/interop/.shared
+build/interop/.built: $(filter-out %.ts %.java test/external/interop/package-tools/%,$(call files_below,test/external/interop)) | build/go/.built build/interop/.shared
 	cd test/external/interop/go && go build -o $(CURDIR)/build/interop/client .
 	cd test/external/interop/etcd && go build -o $(CURDIR)/build/interop/etcd/etcdctl go.etcd.io/etcd/etcdctl/v3
 	ln -sf ../../go/etcd ../../go/etcdutl $(@D)/etcd/
 	rm -rf $(@D)/java
 	mvn --quiet --file test/external/interop/java dependency:copy-dependencies -DoutputDirectory=$(CURDIR)/build/interop/java/lib
-	javac -cp 'build/interop/java/lib/*' -d build/interop/java/classes test/external/interop/java/src/*.java
 	GOBIN=$(CURDIR)/build/interop go install github.com/summerwind/h2spec/cmd/h2spec@v2.2.1+incompatible
 	GOBIN=$(CURDIR)/build/interop/grpc go install google.golang.org/grpc/interop/client@v1.86.0
 	python3 -m venv --clear build/interop/venv
 	build/interop/venv/bin/$(PIP_INSTALL) test/external/interop/python/requirements.txt
 	@touch $@
 
-interop: build-tests build/interop/.built ## call clusters from other languages, and compare them with etcd; needs Go, Python, Java, Maven, curl, nginx, haproxy and etcdctl 3.4
+build/clients/java/.built: examples/retries/RepeatWrites.java $(wildcard test/external/interop/java/src/*.java) build/interop/.built
+	rm -rf $(@D)
+	javac -Xlint:all -Werror -cp 'build/interop/java/lib/*' -d $(@D) $(filter %.java,$^)
+	@touch $@
+
+.PHONY: clients
+clients: $(GO_CLIENT_PROGRAMS) build/clients/go/tests $(PYTHON_BUILD)/suite build/clients/java/.built ## build the programs that test the clients for Go, Python and Java
+
+interop: build-tests build/interop/.built clients ## call clusters from other languages, and compare them with etcd; needs Go, Python, Java, Maven, curl, nginx, haproxy and etcdctl 3.4
 	@$(call run_tests,$(MOCHA) --jobs 2,$(call tests_in,interop))
 
 build/apps/.built: test/external/apps/requirements.txt

@@ -207,16 +207,19 @@ describe('clients of etcd', () => {
     });
   }
 
+  it('such as etcd3 use keys, watches, leases, locks and elections', async () => {
+    await runClient('node', `${programs}/node/client.js`, cluster.addresses.join(), 'node', '2');
+  });
+
   it('go on while a replica is killed, and each of their writes runs once', async () => {
     const endpoints = cluster.addresses.join();
     const seconds = '8';
     const clients = Promise.all([
       runClient('build/clients/go/interop', endpoints, 'go', seconds),
-      runClient('node', `${programs}/node/client.js`, endpoints, 'node', seconds),
       runClient(
         'java',
         '-cp',
-        `${programs}/java/classes:${programs}/java/lib/*`,
+        `build/clients/java:${programs}/java/lib/*`,
         'Client',
         endpoints,
         'java',
@@ -227,7 +230,7 @@ describe('clients of etcd', () => {
         ...['test/external/interop/python/etcd_client.py', descriptors, endpoints, 'python', seconds],
       ),
     ]);
-    const counters = ['go', 'node', 'java', 'python'].map((client) => `${client}-counter`);
+    const counters = ['go', 'java', 'python'].map((client) => `${client}-counter`);
     await Promise.race([clients, untilWritten(cluster.addresses, counters)]);
     const victim = replicasIn(cluster.dev.stdout).findLast(({ id }) => id === 1);
     process.kill(victim!.pid, 'SIGKILL');

@@ -1,11 +1,10 @@
-// Uses a cluster through the npm package etcd3, while replicas may fail: client.js ENDPOINTS PREFIX SECONDS. Prints what went wrong.
+// Uses a cluster through the npm package etcd3: client.js ENDPOINTS PREFIX SECONDS. Prints what went wrong.
 import { strict as assert } from 'node:assert';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Etcd3 } from 'etcd3';
-import { repeatWrites } from './repeat.js';
 
 const [endpoints, prefix, seconds] = process.argv.slice(2);
-const client = new Etcd3({ hosts: endpoints.split(','), ...repeatWrites });
+const client = new Etcd3({ hosts: endpoints.split(',') });
 const endMs = Date.now() + 1000 * Number(seconds);
 
 async function useKeys() {

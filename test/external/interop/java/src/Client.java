@@ -70,7 +70,7 @@ public final class Client {
     TCP_METRICS.setLevel(Level.WARNING);
     String[] endpoints =
         Arrays.stream(arguments[0].split(",")).map(address -> "http://" + address).toArray(String[]::new);
-    try (var client = io.etcd.jetcd.Client.builder().endpoints(endpoints).interceptor(new RepeatWrites()).build()) {
+    try (var client = RepeatWrites.addTo(io.etcd.jetcd.Client.builder().endpoints(endpoints)).build()) {
       run(client, arguments[1], Integer.parseInt(arguments[2]));
     } catch (Exception error) {
       System.out.println(error);

@@ -1,0 +1,3 @@
+import { clerkVerbs, serveLines } from './clerk-verbs.js';
+
+serveLines(clerkVerbs());
