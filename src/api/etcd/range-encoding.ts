@@ -46,11 +46,8 @@ const noBytes = Buffer.alloc(0);
 export function writeKeyValue(writer: Writer, tag: number, version: Version, keysOnly = false): void {
   writer.begin(tag).binaryString(tags.key, version.key).number(tags.createRevision, version.createRevision);
   writer.number(tags.modRevision, revisionOf(version)).number(tags.version, version.version);
-  if (!keysOnly)
-    writer
-      .lazyBinaryString(tags.value, version, valueBytesOf(version))
-      .optionalNumber(tags.lease, version.lease);
-  writer.end();
+  if (!keysOnly) writer.lazyBinaryString(tags.value, version, valueBytesOf(version));
+  writer.optionalNumber(tags.lease, version.lease).end();
 }
 
 export const keyValueBytes: (version: Version, keysOnly: boolean) => number = Writer.sizer(

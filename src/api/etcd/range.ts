@@ -32,7 +32,7 @@ export const keyValueOf = (version: Version, keysOnly = false): KeyValue => ({
   modRevision: BigInt(revisionOf(version)),
   version: BigInt(version.version),
   value: keysOnly ? noBytes : fromBinaryString(version.value),
-  lease: keysOnly || version.lease === undefined ? 0n : BigInt(version.lease),
+  lease: version.lease === undefined ? 0n : BigInt(version.lease),
 });
 
 const noBytes = Buffer.alloc(0);
@@ -118,7 +118,7 @@ export interface Selected {
   readonly more: boolean;
   /** Keys in the range, before limit and filters. */
   readonly count: number;
-  /** Whether the response leaves out values and leases. */
+  /** Whether the response leaves out values. */
   readonly keysOnly: boolean;
 }
 
@@ -183,15 +183,7 @@ export class Selection {
     if (this.#order !== undefined) selected.sort(this.#order);
     const more = this.#selectedCount > this.#limit;
     const versions = more ? selected.slice(0, this.#limit) : selected;
-    const count = this.#count;
-    if (!this.#keysOnly || !this.#isSortedByValue) return { versions, more, count, keysOnly: this.#keysOnly };
-    // When etcd has to read the values to sort them, it returns the leases too.
-    return {
-      versions: versions.map((version) => ({ ...version, value: '', valueBytes: 0 })),
-      more,
-      count,
-      keysOnly: false,
-    };
+    return { versions, more, count: this.#count, keysOnly: this.#keysOnly };
   }
 }
 

@@ -70,10 +70,11 @@ describe('the KV service', () => {
     });
   }
 
-  it('returns leases with keys_only if it sorts by value, and only then', async () => {
+  it('returns leases with keys_only, however it sorts', async () => {
     for (const [sortTarget, expected] of [
       [SortTarget.VALUE, ['b= version 1 lease 0', 'a= version 1 lease 7']],
-      [SortTarget.MOD, ['a= version 1 lease 0', 'b= version 1 lease 0']],
+      [SortTarget.MOD, ['a= version 1 lease 7', 'b= version 1 lease 0']],
+      [SortTarget.KEY, ['a= version 1 lease 7', 'b= version 1 lease 0']],
     ] as const) {
       const options = { keysOnly: true, sortTarget };
       const { parts } = await complete(api.range(range('a', 'z', options)));

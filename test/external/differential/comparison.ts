@@ -3,6 +3,7 @@ import type { WatchRequest, WatchResponse } from '../../../gen/etcdserverpb/rpc.
 import { errorMessage } from '../../../src/runtime/errors.js';
 import { range } from '../../api/etcd/etcd-client.js';
 import { isLocal, send, show, type Call, type Exchange } from './calls.js';
+import { omitLeases } from './known-differences.js';
 import { memberCount, type Server } from './servers.js';
 import { WatchStream, type Received } from './watch-stream.js';
 
@@ -32,6 +33,7 @@ export class Comparison {
       send(this.etcd.client(member), call),
       send(this.synod.client(member), call),
     ]);
+    omitLeases(actual);
     this.#compare(member, call, expected.response, actual.response);
     return expected;
   }

@@ -4,10 +4,13 @@ import {
   RangeRequest_SortOrder as SortOrder,
   RangeRequest_SortTarget as SortTarget,
   type DeleteRangeRequest,
+  type RangeRequest,
+  type RangeResponse,
   type TxnRequest,
+  type TxnResponse,
 } from '../../../gen/etcdserverpb/rpc.js';
 import { compareNumber, put, puts, range, reads, removes, txn } from '../../api/etcd/etcd-client.js';
-import { operationsOf, type Call } from './calls.js';
+import { operationsOf, ttlUnitSeconds, type Call, type Exchange } from './calls.js';
 import { valuesOf, type KnownState } from './requests.js';
 
 /** A kind of call to which Synod responds differently. docs/reference/etcd-differences.md lists the same ones. */
@@ -22,7 +25,13 @@ export interface KnownDifference {
 /** One key more than the first chunk of etcd's RangeStream holds, with values in the opposite order. */
 const streamedPuts = Array.from({ length: 11 }, (_, index) => put(`0/${10 + index}`, `${99 - index}`));
 
-export const examplePuts = [put('a', '3'), put('b', '2'), put('c', '1'), ...streamedPuts];
+export const exampleLease = { ID: 7n, TTL: ttlUnitSeconds };
+export const examplePuts = [
+  put('a', '3'),
+  put('b', '2', { lease: exampleLease.ID }),
+  put('c', '1'),
+  ...streamedPuts,
+];
 
 export const nestingLimit = 49;
 
@@ -57,7 +66,38 @@ const hidesDeletion = (call: Call): boolean =>
       return deletions.length > 1 && deletions.some(hasNoEnd);
     });
 
+/** Removes the leases that etcd 3.7 omits: those in a list with `keys_only`, unless it has read the values to sort them. */
+export function omitLeases({ method, request, response }: Exchange): void {
+  if (typeof response === 'string') return;
+  if (method === 'range' || method === 'rangeStream') omitListedLeases(request, response);
+  if (method === 'txn') omitNestedLeases(request, response);
+}
+
+function omitListedLeases({ keysOnly, sortTarget }: RangeRequest, { kvs }: Pick<RangeResponse, 'kvs'>): void {
+  if (keysOnly && sortTarget !== SortTarget.VALUE) for (const kv of kvs) Object.assign(kv, { lease: 0n });
+}
+
+function omitNestedLeases({ success, failure }: TxnRequest, { succeeded, responses }: TxnResponse): void {
+  for (const [index, { request }] of (succeeded ? success : failure).entries()) {
+    const response = responses[index]?.response;
+    if (request?.$case === 'requestRange' && response?.$case === 'responseRange')
+      omitListedLeases(request.value, response.value);
+    if (request?.$case === 'requestTxn' && response?.$case === 'responseTxn')
+      omitNestedLeases(request.value, response.value);
+  }
+}
+
 export const knownDifferences: readonly KnownDifference[] = [
+  {
+    // Earlier versions of etcd return the lease. The random test sends these lists, and compares them after `omitLeases`.
+    name: 'a key with a lease in a list with keys_only',
+    applies: () => false,
+    example: {
+      call: { method: 'range', request: range('b', '', { keysOnly: true }) },
+      etcd: '"version":"1"}',
+      synod: '"lease":"7"',
+    },
+  },
   {
     // etcd cuts the range before it sorts, and so returns the wrong keys.
     name: 'a range with a limit and a sort target, but no sort order',

@@ -3,7 +3,7 @@ import { seededRandom } from '../../../src/runtime/random.js';
 import { isExhaustive, seed } from '../../support/run-settings.js';
 import { send, show } from './calls.js';
 import { Comparison } from './comparison.js';
-import { examplePuts, knownDifferences } from './known-differences.js';
+import { exampleLease, examplePuts, knownDifferences } from './known-differences.js';
 import { startEtcd, startSynod, type Server } from './servers.js';
 import { Workload } from './workload.js';
 
@@ -46,6 +46,7 @@ describe('Synod and etcd', function () {
 
   it('still differ in each known difference', async () => {
     const [etcd, synod] = await start({});
+    await Promise.all([etcd, synod].map((each) => each.client(0).leaseGrant(exampleLease)));
     for (const request of examplePuts)
       await Promise.all([etcd, synod].map((each) => each.client(0).put(request)));
     for (const { name, example } of knownDifferences) {
