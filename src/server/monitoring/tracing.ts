@@ -1,4 +1,3 @@
-import { setTimeout as sleep } from 'node:timers/promises';
 import { status } from '@grpc/grpc-js';
 import {
   ROOT_CONTEXT,
@@ -27,9 +26,6 @@ import { operationNames } from './call-counters.js';
 import { TracedSignal, type CommandTimes, type Interval } from './log-times.js';
 import { exportingProvider } from './trace-export.js';
 import type { Sampling } from './trace-sampler.js';
-
-/** A receiver that is down must not delay the stop of a replica for longer. */
-const flushLimitMs = 800;
 
 /** Probes and status queries would crowd out the calls of applications. */
 const untraced = /^\/(grpc|synod\.inspect)\./;
@@ -168,10 +164,7 @@ export class Tracing {
 
   /** Sends the spans that wait. */
   async close(): Promise<void> {
-    await Promise.race([
-      this.#provider.shutdown().catch(() => undefined),
-      sleep(flushLimitMs, undefined, { ref: false }),
-    ]);
+    await this.#provider.shutdown();
   }
 
   #followOperation<Response>(metadata: RequestMetadata, request: TracedRequest<Response>): Promise<Response> {

@@ -38,8 +38,8 @@ function resourceAttributesOf(body: Buffer): Record<string, string> {
   );
 }
 
-/** Receives OTLP over HTTP on a free port. */
-export async function startOtlpReceiver() {
+/** Receives OTLP over HTTP on a free port. It sends no response before `ready` resolves. */
+export async function startOtlpReceiver(ready: Promise<unknown> = Promise.resolve()) {
   const spans: ReceivedSpan[] = [];
   const exports: { headers: IncomingHttpHeaders; attributes: Record<string, string> }[] = [];
   const type = 'application/x-protobuf';
@@ -49,7 +49,7 @@ export async function startOtlpReceiver() {
       const scopes = isOtlp ? fields(body, 1).flatMap((resource) => fields(resource, 2)) : [];
       spans.push(...scopes.flatMap((scope) => fields(scope, 2)).map(spanOf));
       exports.push({ headers: request.headers, attributes: resourceAttributesOf(body) });
-      response.writeHead(isOtlp ? 200 : 404, { 'content-type': type }).end();
+      void ready.then(() => response.writeHead(isOtlp ? 200 : 404, { 'content-type': type }).end());
     };
     buffer(request).then(receive, () => response.destroy());
   });

@@ -2,7 +2,8 @@ import { expect } from 'chai';
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { Clerk } from '../../../src/client/clerk.js';
 import { parseTraceparent } from '../../../src/rpc/traceparent.js';
-import { silentLogger } from '../../../src/runtime/logger.js';
+import { silentLogger, type LogFields } from '../../../src/runtime/logger.js';
+import { exportingProvider } from '../../../src/server/monitoring/trace-export.js';
 import { startPrimaryBackup } from '../../../src/server/start-primary-backup.js';
 import { startViewService } from '../../../src/server/start-view-service.js';
 import { EtcdClient } from '../../api/etcd/etcd-client.js';
@@ -108,6 +109,42 @@ describe('traces', () => {
     await clerk.put('a', 'b');
     await until('a warning', hangLimitMs, () => events.includes('traces-dropped') || undefined);
     expect(await clerk.get('a')).to.equal('b');
+  });
+
+  describe('for a slow receiver', () => {
+    const dropped: number[] = [];
+    const warn = (event: string, _: string, fields?: LogFields): void => {
+      if (event === 'traces-dropped') dropped.push(Number(fields?.['spans']));
+    };
+    const logger = { ...silentLogger, warn };
+    beforeEach(() => dropped.splice(0));
+
+    it('are either received or counted in a warning', async () => {
+      const ready = Promise.withResolvers<undefined>();
+      const slow = keep(await startOtlpReceiver(ready.promise));
+      const provider = exportingProvider(slow.endpoint, 'test', logger);
+      keep({ close: () => provider.shutdown() });
+      const tracer = provider.getTracer('test');
+      const total = 10_000;
+      for (let count = 0; count < total; count += 1) tracer.startSpan('call').end();
+      await until('a warning', hangLimitMs, () => dropped.length > 0 || undefined);
+      ready.resolve(undefined);
+      await provider.forceFlush();
+      await provider.shutdown();
+      expect(slow.spans.length).to.be.at.least(8192);
+      expect(dropped.reduce((sum, count) => sum + count, slow.spans.length)).to.equal(total);
+      expect(dropped.length).to.be.below(4);
+    });
+
+    it('are counted in a warning if the replica stops before the response', async () => {
+      const slow = keep(await startOtlpReceiver(Promise.withResolvers().promise));
+      const options = { logger, tracing: { endpoint: slow.endpoint, ratio: 1 } };
+      const cluster = keep(await startLocalCluster(1, options));
+      await clerkOf(cluster.endpoints).put('a', 'b');
+      await cluster.close();
+      expect(dropped).to.have.length(1);
+      expect(dropped[0]).to.be.at.least(4);
+    });
   });
 
   it('ignore an invalid traceparent', () => {
