@@ -66,7 +66,8 @@ const rawOf = ({ raw }: { readonly raw?: Buffer }): Buffer | undefined => raw;
 const describe = ({ subject, serialNumber }: X509Certificate): string =>
   `the certificate ${subject ? `of ${quotedName(subject)}` : `with serial number ${serialNumber}`}`;
 
-function nameProblem(certificate: X509Certificate, expected: Expectation): string | undefined {
+/** Returns why a certificate lacks the expected name; undefined if it has it. */
+export function nameProblem(certificate: X509Certificate, expected: Expectation): string | undefined {
   const names = () => shortened(alternativeNames(certificate).join(', ') || 'none');
   switch (expected.kind) {
     case 'any-client':

@@ -152,6 +152,26 @@ describe('a configuration file', () => {
     it(`is rejected with ${what}, by check and by serve`, () => expectRejected(text, problem));
   }
 
+  for (const [settings, lackedHost] of [
+    [`${alone}advertise: db1.example.com:7101`, 'db1.example.com'],
+    [`${alone}advertise: localhost.:7101`, undefined],
+    [`${alone}listen: 127.0.0.2:7101`, '127.0.0.2'],
+    [`${alone}listen: 127.0.0.2:7101\nadvertise: localhost:7101`, undefined],
+    [`${alone}listen: 0.0.0.0:7101\ninsecure: true`, undefined],
+    ['id: 1\npeers: 1=127.0.0.2:7201\nlisten: 0.0.0.0:7101\ninsecure: true', '127.0.0.2'],
+    [`${alone}listen: unix:/run/synod.socket`, undefined],
+    ['engine: primary-backup\nview-service: 127.0.0.1:7100\naddress: 127.0.0.2:7101', '127.0.0.2'],
+  ] as const) {
+    const verdict = lackedHost === undefined ? 'has' : 'lacks';
+    it(`has a certificate that ${verdict} the advertised host: ${settings.replaceAll('\n', ', ')}`, async () => {
+      const { cert, key } = authority.issue('server', forLoopback).identity;
+      const { exitCode, stderr } = await check(`${settings}\ntls-cert: ${cert}\ntls-key: ${key}`);
+      expect(exitCode, stderr).to.equal(lackedHost === undefined ? 0 : 64);
+      if (lackedHost !== undefined)
+        expect(stderr).to.include(`server.crt: is not valid for ${lackedHost}; its names: DNS:localhost`);
+    });
+  }
+
   it('is rejected with an expired certificate', async () => {
     const { cert, key } = authority.issue('server', { ...forLoopback, ...expired }).identity;
     const { exitCode, stderr } = await check(`${alone}tls-cert: ${cert}\ntls-key: ${key}`);

@@ -1,3 +1,9 @@
+import type { X509Certificate } from 'node:crypto';
+import { formatAddress, parseAddress, type Address } from '../../rpc/address.js';
+import { reachableAddress } from '../../server/addresses.js';
+import type { PrimaryBackupConfig, ReplicaConfig } from '../../server/config.js';
+import { CredentialsError } from '../../tls/credentials.js';
+import { nameProblem } from '../../tls/verification.js';
 import { openAccess } from '../../server/access.js';
 import { silentLogger } from '../../runtime/logger.js';
 import { listenAddresses } from '../../server/listeners.js';
@@ -28,7 +34,8 @@ export async function checkConfigCommand(
   const { name, config } = serverOf(flags, givenFlags(command), terminal);
   try {
     const { clients } = await openTls(config, silentLogger);
-    await clients?.files.refresh();
+    const certificate = (await clients?.files.refresh())?.certificate;
+    if (certificate !== undefined) checkAdvertisedHost(certificate, config);
     await openAccess(config);
   } catch (error) {
     throw startFailure(error);
@@ -38,6 +45,26 @@ export async function checkConfigCommand(
   if (json) printJson(terminal, { file, listen, peerListen });
   else terminal.out(`${file} is valid: ${name}, clients on ${listen}, peers on ${peerListen}\n`);
   return exitCodes.done;
+}
+
+function advertisedAddress(config: ReplicaConfig | PrimaryBackupConfig): Address {
+  if (!('cluster' in config)) return parseAddress(config.address);
+  const { advertise, listeners, peerAddress } = config;
+  return advertise ?? reachableAddress(listeners.clients ?? peerAddress, peerAddress);
+}
+
+/** Clients connect to the address that a replica advertises when they follow the leader or learn the members. @throws CredentialsError */
+function checkAdvertisedHost(
+  certificate: X509Certificate,
+  config: ReplicaConfig | PrimaryBackupConfig,
+): void {
+  const address = advertisedAddress(config);
+  const problem = address.kind === 'tcp' && nameProblem(certificate, { kind: 'host', host: address.host });
+  const flag = 'cluster' in config ? '--advertise' : '--address';
+  if (problem)
+    throw new CredentialsError(
+      `${config.tls?.cert}: ${problem}; clients are sent to ${formatAddress(address)}, so issue the certificate for that host, or set ${flag} to one of its names`,
+    );
 }
 
 export function schemaCommand(terminal: Terminal): ExitCode {

@@ -5,6 +5,7 @@ import {
   primaryBackupConfig,
   replicaConfig,
   type NodeConfig,
+  type PrimaryBackupConfig,
   type ReplicaConfig,
 } from '../../server/config.js';
 import { plainListeners } from '../../server/listeners.js';
@@ -91,7 +92,7 @@ export async function serveCommand(
 }
 
 interface ConfiguredServer extends ServerDefinition {
-  readonly config: NodeConfig;
+  readonly config: ReplicaConfig | PrimaryBackupConfig;
 }
 
 /** Checks the flags, and starts nothing. @throws CommandFailure */
