@@ -18,7 +18,9 @@ import type { ClientFlags } from '../client.js';
 import { clientCredentials } from '../credentials.js';
 import { refused } from '../shards/calls.js';
 import type { KeyOrPrefix } from '../../backup/key-states.js';
-import { noResponse } from './present.js';
+import type { EndpointFailure } from '../../client/errors.js';
+import { describeCallError } from '../../rpc/describe-error.js';
+import { NoResponse } from '../member/calls.js';
 
 const progressIntervalMs = 50;
 /** A busy store can compact again before the next watch begins. */
@@ -42,31 +44,34 @@ function watchRequest(keys: KeyOrPrefix, fromRevision: number): WatchRequest {
   return { requestUnion: { $case: 'createRequest', value } };
 }
 
-/** Resolves when `take` returns true, or else with undefined when the stream has failed, or has made no progress in time. */
+/** Resolves when `take` returns true, or else with the problem when the stream has failed, or has made no progress in time. */
 function watchUntil(
   open: OpenDuplex<WatchRequest, WatchResponse>,
   request: WatchRequest,
   take: (response: WatchResponse) => boolean,
   timeoutMs: number,
   signal: AbortSignal,
-): Promise<WatchResponse | undefined> {
+): Promise<WatchResponse | string> {
   return new Promise((resolve) => {
-    const end = (last?: WatchResponse): void => {
+    const end = (last: WatchResponse | string): void => {
       clearTimeout(silence);
       clearInterval(asking);
       stream.end(new Error('the watch is no longer needed'));
       resolve(last);
     };
-    const silence = setTimeout(end, timeoutMs);
+    const silence = setTimeout(() => end('no response in time'), timeoutMs);
     const asking = setInterval(() => {
-      if (signal.aborted) end();
+      if (signal.aborted) end('interrupted');
       else stream.send({ requestUnion: { $case: 'progressRequest', value: {} } });
     }, progressIntervalMs);
     const onMessage = (response: WatchResponse): void => {
       if (response.events.length > 0) silence.refresh();
       if (take(response)) end(response);
     };
-    const stream = open({ onMessage, onEnd: () => end() });
+    const stream = open({
+      onMessage,
+      onEnd: (error) => end(describeCallError(error?.message ?? 'the watch has ended')),
+    });
     stream.send(request);
   });
 }
@@ -81,6 +86,7 @@ export async function readLiveChanges(
 ): Promise<void> {
   const credentials = await clientCredentials(flags);
   const endpoints = [...flags.endpoints];
+  const failures: EndpointFailure[] = [];
   const position = { next: fromRevision, isWithinRevision: false };
   const take = ({ created, canceled, events, fragment, header }: WatchResponse): boolean => {
     if (created || canceled) return canceled;
@@ -99,7 +105,8 @@ export async function readLiveChanges(
     const last = await watchUntil(open, watchRequest(keys, position.next), take, flags.timeout, signal);
     channel.close();
     checkInterruption(signal);
-    if (last === undefined) {
+    if (typeof last === 'string') {
+      failures.push({ endpoint: endpoints[0], problem: last });
       // Another replica would repeat the first changes of that revision.
       if (position.isWithinRevision) break;
       endpoints.shift();
@@ -112,5 +119,6 @@ export async function readLiveChanges(
     if (oldest > toRevision) return;
     position.next = oldest;
   }
-  throw noResponse(flags);
+  if (failures.length === 0) throw refused('the history is compacted faster than it can be read; try again');
+  throw new NoResponse(failures);
 }

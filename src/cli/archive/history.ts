@@ -59,6 +59,7 @@ async function sourcesOf(flags: HistoryFlags, terminal: Terminal): Promise<Sourc
   const lacksCluster = !readsLive && flags.history === undefined;
   if (lacksCluster) {
     const id = printable(history.id);
+    if (live.silence !== undefined) terminal.note(`warning: ${live.silence}`);
     const cause = live.clusterId === '' ? 'has not reported its history' : 'has another history';
     terminal.note(
       `warning: the cluster ${cause}; these are only the archived changes of history ${id}, which --history ${id} asks for`,

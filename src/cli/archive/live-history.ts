@@ -7,7 +7,7 @@ import type { Archive, Moment, Target } from '../../backup/archive/archive.js';
 import { historyAliasOf, isBeforeGap, type ArchivedHistory } from '../../backup/archive/histories.js';
 import type { ClientFlags } from '../client.js';
 import { storageFailure, wrongUsage } from '../errors.js';
-import { callAnyReplica } from '../member/calls.js';
+import { NoResponse, responseOrSilence } from '../member/calls.js';
 import { refused } from '../shards/calls.js';
 import { fetchAll } from '../status/fetch.js';
 import type { Terminal } from '../terminal.js';
@@ -20,6 +20,8 @@ export interface LiveHistory {
   /** The id of the history, and the aliases of the data directories. */
   readonly names: readonly string[];
   readonly parentId: string;
+  /** Says what happened at each endpoint, if none has responded. */
+  readonly silence?: string | undefined;
 }
 
 /** @param rootId the cluster id that the replica must have */
@@ -43,12 +45,14 @@ async function reportedAt(
 /** Asks group 1, whose history is that of all groups. @throws CommandFailure if it is interrupted */
 export async function liveHistory(flags: ClientFlags, terminal: Terminal): Promise<LiveHistory> {
   const direct = await reportedAt(flags.endpoints, undefined, flags, terminal);
-  const response = await callAnyReplica(ShardServiceService.query, {}, flags, terminal);
-  const groups = response instanceof CallError ? undefined : response?.groups;
+  const response = await responseOrSilence(ShardServiceService.query, {}, flags, terminal);
+  const groups =
+    response instanceof CallError || response instanceof NoResponse ? undefined : response.groups;
   const root = groups?.find(({ number }) => number === 1);
   const isElsewhere = root !== undefined && root.clusterId !== direct?.clusterId;
   const live = isElsewhere ? await reportedAt(root.clientAddresses, root.clusterId, flags, terminal) : direct;
-  return live ?? { clusterId: '', names: [], parentId: '' };
+  const silence = response instanceof NoResponse ? response.message : undefined;
+  return live ?? { clusterId: '', names: [], parentId: '', silence };
 }
 
 export const isLive = (history: ArchivedHistory, live: LiveHistory): boolean =>

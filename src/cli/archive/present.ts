@@ -2,16 +2,9 @@ import { KVService } from '../../../gen/etcdserverpb/rpc.js';
 import { queryToWire } from '../../client/store/wire.js';
 import { CallError } from '../../rpc/call-error.js';
 import type { ClientFlags } from '../client.js';
-import { CommandFailure } from '../errors.js';
-import { callAnyReplica, refusedByCluster } from '../member/calls.js';
+import { refusedByCluster, requireResponse } from '../member/calls.js';
 import type { Terminal } from '../terminal.js';
 import type { KeyOrPrefix } from '../../backup/key-states.js';
-
-export const noResponse = ({ endpoints }: ClientFlags): CommandFailure =>
-  new CommandFailure({
-    kind: 'timed-out',
-    message: `no response from ${endpoints.join(', ')}; see \`synod status\``,
-  });
 
 /** Returns a revision that has all acknowledged writes to some keys, in whichever groups they are. @throws CommandFailure */
 export async function presentRevision(
@@ -22,9 +15,8 @@ export async function presentRevision(
   let revision = 0;
   for (const keys of ranges) {
     const request = queryToWire({ keys, limit: 1, revision: undefined, keysOnly: true });
-    const response = await callAnyReplica(KVService.range, request, flags, terminal);
+    const response = await requireResponse(KVService.range, request, flags, terminal);
     if (response instanceof CallError) throw refusedByCluster(response);
-    if (response === undefined) throw noResponse(flags);
     revision = Math.max(revision, Number(response.header?.revision));
   }
   return revision;

@@ -12,10 +12,9 @@ import { clockToleranceMs } from '../../replicated-log/authors-wire.js';
 import { CallError } from '../../rpc/call-error.js';
 import type { ClientFlags } from '../client.js';
 import { wrongUsage } from '../errors.js';
-import { callAnyReplica, refusedByCluster } from '../member/calls.js';
+import { callAnyReplica, refusedByCluster, requireResponse } from '../member/calls.js';
 import { refused } from '../shards/calls.js';
 import type { Terminal } from '../terminal.js';
-import { noResponse } from './present.js';
 import { formatTime, localZone } from './time.js';
 
 /** What the trails know of the latest changes. The lists have the oldest first. */
@@ -31,11 +30,7 @@ export interface RecordedChanges {
 const keysLimit = 100_000;
 
 /** Returns undefined for a release without the service. @throws CommandFailure */
-function responseOf<Response>(
-  response: Response | CallError | undefined,
-  flags: ClientFlags,
-): Response | undefined {
-  if (response === undefined) throw noResponse(flags);
+function responseOf<Response>(response: Response | CallError): Response | undefined {
   if (!(response instanceof CallError)) return response;
   if (response.code === 'UNIMPLEMENTED') return undefined;
   throw refusedByCluster(response);
@@ -57,7 +52,7 @@ export async function readTrail(
   let hasShards = false;
   for (let { limit } = request; fromRevision > request.revisions.fromRevision; limit = 0) {
     const next = { ...request, limit, revisions: { ...request.revisions, toRevision: fromRevision - 1 } };
-    const page = responseOf(await callAnyReplica(service.listChanges, next, flags, terminal), flags);
+    const page = responseOf(await requireResponse(service.listChanges, next, flags, terminal));
     if (page === undefined || (!page.hasTrail && limit > 0)) return undefined;
     changes.push(...page.changes);
     gaps.push(...page.gaps);
@@ -82,7 +77,7 @@ export async function readTrail(
 export async function revisionAt(timeMs: number, flags: ClientFlags, terminal: Terminal): Promise<number> {
   const request = { timeMs: Math.max(0, timeMs) };
   const sentMs = Date.now();
-  const response = responseOf(await callAnyReplica(service.findRevision, request, flags, terminal), flags);
+  const response = responseOf(await requireResponse(service.findRevision, request, flags, terminal));
   const time = `${formatTime(timeMs)} (${localZone()})`;
   const advice = 'add --archive with the backup directory, or name a revision';
   const byRevision = 'name a revision that `synod history` shows';
@@ -116,7 +111,7 @@ export async function revisionBefore(
   terminal: Terminal,
 ): Promise<number | undefined> {
   const request = { timeMs: Math.max(0, timeMs - 1) };
-  const response = responseOf(await callAnyReplica(service.findRevision, request, flags, terminal), flags);
+  const response = responseOf(await requireResponse(service.findRevision, request, flags, terminal));
   return response?.problem === Problem.UNSPECIFIED ? response.revision : undefined;
 }
 

@@ -13,6 +13,7 @@ import { checkPrefix, type EmptyPrefixFlags } from '../flags.js';
 import { printJson, printResult, waitForReader, whenAborted, type Terminal } from '../terminal.js';
 import { acceptedByClerk, checked, invalidInput, unreadable } from './input.js';
 import { bytesText, keyField, keyText, valueField } from './output.js';
+import { waitWithWarning } from './waiting.js';
 import { transactKeepingLeases } from './present-leases.js';
 
 export interface GetFlags extends ClientFlags {
@@ -182,10 +183,8 @@ export async function watchCommand(key: string, flags: WatchFlags, terminal: Ter
   const { fromRevision, json } = flags;
   await call('watch', flags, terminal, async (clerk) => {
     const from = fromRevision === undefined ? {} : { fromRevision };
-    for await (const change of await clerk.watch(keysOf(key, flags), {
-      ...from,
-      signal: terminal.interrupted,
-    })) {
+    const opening = clerk.watch(keysOf(key, flags), { ...from, signal: terminal.interrupted });
+    for await (const change of await waitWithWarning(opening, flags, terminal)) {
       if (json) printJson(terminal, changeToJson(change));
       else terminal.out(describeChange(change));
       if (!(await waitForReader(terminal))) return;

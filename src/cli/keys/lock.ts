@@ -3,6 +3,7 @@ import { call, type ClientFlags } from '../client.js';
 import { CommandFailure, wrongUsage, type ExitCode } from '../errors.js';
 import type { Terminal } from '../terminal.js';
 import { runJob } from './job/run.js';
+import { waitWithWarning } from './waiting.js';
 
 export interface LockFlags extends ClientFlags {
   readonly ttl: number;
@@ -36,7 +37,8 @@ export async function electCommand(
 ): Promise<ExitCode> {
   checkWholeProgram(commandLine, command);
   return call('lock', flags, terminal, async (clerk, { signal }) => {
-    const lock = await clerk.lock(name, { value, ttlSeconds: flags.ttl, ...(signal && { signal }) });
+    const locking = clerk.lock(name, { value, ttlSeconds: flags.ttl, ...(signal && { signal }) });
+    const lock = await waitWithWarning(locking, flags, terminal);
     const end = await runJob(commandLine, lock, flags.ttl * 1000, terminal);
     if (end.kind === 'expired' || lock.lost.aborted)
       throw new CommandFailure({

@@ -1,4 +1,6 @@
 import type { MethodDefinition } from '@grpc/grpc-js';
+import type { EndpointFailure } from '../../client/errors.js';
+import { realClock } from '../../nodejs/clock.js';
 import { parseAddress } from '../../rpc/address.js';
 import { CallError, type CallReason } from '../../rpc/call-error.js';
 import { openSingleUseChannel, unaryCall } from '../../rpc/channel.js';
@@ -39,32 +41,81 @@ const passing: ReadonlySet<CallReason> = new Set([
   'UNKNOWN',
 ]);
 
-/** Asks one endpoint after the other. Returns the reply or the refusal; undefined without either. @throws CommandFailure after Ctrl-C */
-export async function callAnyReplica<Request, Reply>(
+/** No endpoint has replied or refused. */
+export class NoResponse extends CommandFailure {
+  /** @param source precedes the endpoints in the message */
+  constructor(endpoints: readonly EndpointFailure[], source = '') {
+    const tried = endpoints.map(({ endpoint, problem }) => `${endpoint} (${problem})`).join(', ');
+    super({
+      kind: 'timed-out',
+      message: `no response from ${source}${tried}; see \`synod status\``,
+      endpoints,
+    });
+  }
+}
+
+interface Attempts {
+  readonly requestId?: string | undefined;
+  /** Whether the endpoints are asked again and again until the timeout. */
+  readonly isRetried?: boolean;
+  /** Precedes the endpoints in the message of a failure. */
+  readonly source?: string;
+}
+
+const retryMs = 100;
+
+/** Asks one endpoint after the other. Returns the reply or the refusal. @throws NoResponse without either; CommandFailure after Ctrl-C */
+export async function requireResponse<Request, Reply>(
   method: MethodDefinition<Request, Reply>,
   request: Request,
   flags: ClientFlags,
   { interrupted }: Terminal,
-  requestId?: string,
-): Promise<Reply | CallError | undefined> {
+  { requestId, isRetried = false, source }: Attempts = {},
+): Promise<Reply | CallError> {
   const credentials = await clientCredentials(flags);
-  for (const endpoint of flags.endpoints) {
-    const channel = openClientChannel(parseAddress(endpoint), credentials, [], openSingleUseChannel);
-    try {
-      return await unaryCall(channel, method)(request, {
-        timeoutMs: flags.timeout,
-        signal: interrupted,
-        ...(requestId !== undefined && { requestId }),
-      });
-    } catch (error) {
-      if (interrupted.aborted) throw new CommandFailure({ kind: 'interrupted', message: 'interrupted' });
-      if (!(error instanceof CallError)) throw error;
-      if (!passing.has(error.reason) || error.code === 'UNIMPLEMENTED') return error;
-    } finally {
-      channel.close();
+  const endMs = realClock.now() + flags.timeout;
+  for (;;) {
+    const failures: EndpointFailure[] = [];
+    for (const endpoint of flags.endpoints) {
+      const channel = openClientChannel(parseAddress(endpoint), credentials, [], openSingleUseChannel);
+      try {
+        return await unaryCall(channel, method)(request, {
+          timeoutMs: flags.timeout,
+          signal: interrupted,
+          ...(requestId !== undefined && { requestId }),
+        });
+      } catch (error) {
+        if (interrupted.aborted) throw new CommandFailure({ kind: 'interrupted', message: 'interrupted' });
+        if (!(error instanceof CallError)) throw error;
+        if (!passing.has(error.reason) || error.code === 'UNIMPLEMENTED') return error;
+        failures.push({ endpoint, problem: describeCallError(error.message) });
+      } finally {
+        channel.close();
+      }
     }
+    if (!isRetried || realClock.now() >= endMs) throw new NoResponse(failures, source);
+    await realClock.sleep(retryMs);
   }
-  return undefined;
+}
+
+/** As `requireResponse`, for a command that can go on without one. @throws CommandFailure after Ctrl-C */
+export async function responseOrSilence<Request, Reply>(
+  ...call: Parameters<typeof requireResponse<Request, Reply>>
+): Promise<Reply | CallError | NoResponse> {
+  try {
+    return await requireResponse(...call);
+  } catch (error) {
+    if (error instanceof NoResponse) return error;
+    throw error;
+  }
+}
+
+/** As `responseOrSilence`, for a command that does not report why no endpoint has responded. @throws CommandFailure after Ctrl-C */
+export async function callAnyReplica<Request, Reply>(
+  ...call: Parameters<typeof requireResponse<Request, Reply>>
+): Promise<Reply | CallError | undefined> {
+  const response = await responseOrSilence(...call);
+  return response instanceof NoResponse ? undefined : response;
 }
 
 export const refusedByCluster = ({ message, reason }: CallError): CommandFailure =>

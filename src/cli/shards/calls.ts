@@ -1,12 +1,11 @@
 import type { MethodDefinition } from '@grpc/grpc-js';
 import { isUtf8 } from 'node:buffer';
 import { ShardServiceService as service, type QueryResponse } from '../../../gen/synod/shard/v1/shard.js';
-import { realClock } from '../../nodejs/clock.js';
 import { CallError } from '../../rpc/call-error.js';
 import { printable } from '../../runtime/printable.js';
 import type { ClientFlags } from '../client.js';
 import { CommandFailure } from '../errors.js';
-import { callAnyReplica, refusedByCluster } from '../member/calls.js';
+import { refusedByCluster, requireResponse } from '../member/calls.js';
 import type { Terminal } from '../terminal.js';
 
 export const pollMs = 100;
@@ -33,18 +32,13 @@ export async function call<Request, Response>(
   terminal: Terminal,
 ): Promise<Response> {
   if (flags.viewService !== undefined) throw withoutShards();
-  const endMs = realClock.now() + flags.timeout;
-  do {
-    const response = await callAnyReplica(method, request, flags, terminal);
-    if (response instanceof CallError)
-      throw response.code === 'UNIMPLEMENTED' ? withoutShards() : refusedByCluster(response);
-    if (response !== undefined) return response;
-    await realClock.sleep(pollMs);
-  } while (realClock.now() < endMs);
-  throw new CommandFailure({
-    kind: 'timed-out',
-    message: `no response from group 1 through ${flags.endpoints.join(', ')}; see \`synod status\``,
+  const response = await requireResponse(method, request, flags, terminal, {
+    isRetried: true,
+    source: 'group 1 through ',
   });
+  if (response instanceof CallError)
+    throw response.code === 'UNIMPLEMENTED' ? withoutShards() : refusedByCluster(response);
+  return response;
 }
 
 export const queryMap = (flags: ClientFlags, terminal: Terminal): Promise<QueryResponse> =>

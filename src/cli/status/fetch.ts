@@ -9,7 +9,7 @@ import type { Terminal } from '../terminal.js';
 export async function fetchAll(
   endpoints: readonly string[],
   flags: ClientFlags,
-  terminal: Terminal,
+  terminal: Pick<Terminal, 'interrupted'>,
 ): Promise<EndpointStatus[]> {
   const surveyor = new Surveyor(await clientCredentials(flags));
   const options = { timeoutMs: flags.timeout, signal: terminal.interrupted };
