@@ -2,11 +2,10 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Writable } from 'node:stream';
 import type { HttpApi, HttpExchange } from '../grpc-server/http-exchange.js';
+import { probeWhenIdle } from './keep-alive.js';
 
 /** Clients keep connections in pools, and do not retry a POST that meets a closing one. */
 const idleMs = 600_000;
-/** A watch can be silent for any time, so only TCP can detect that its client is gone. */
-const keepAliveMs = 60_000;
 /** Limit of the requests that a client sends before it has the response to an earlier one. */
 const pipelinedLimit = 64;
 /** Node.js reports only the end of a whole write, so a longer one would hide that a slow client is reading. */
@@ -32,7 +31,8 @@ class Http1Exchange implements HttpExchange {
     const { method = '', url = '', headers, socket } = incoming;
     const fields = Object.entries(headers).map(([name, value]) => ({ name, value: String(value) }));
     this.request = { method, path: url, fields };
-    this.socket = socket.setTimeout(0).setKeepAlive(true, keepAliveMs);
+    // A watch can be silent for any time, so only TCP can detect that its client is gone.
+    this.socket = probeWhenIdle(socket.setTimeout(0));
     const wake = (): void => this.#onReadable?.();
     incoming.on('readable', wake).on('end', wake);
     response.once('finish', () => socket.setTimeout(idleMs));

@@ -20,6 +20,7 @@ import { receiveLimitBytes } from './channel.js';
 import { probe } from './connect.js';
 import { limitHandshakes } from './handshake-limit.js';
 import { http1Server } from './http1-server.js';
+import type { KeepAlive } from './keep-alive.js';
 
 /** A live listener on this machine accepts a connection within this time. */
 const probeLimitMs = 1000;
@@ -114,12 +115,12 @@ export class Server {
   constructor(
     injectFault?: InjectFault,
     private readonly guard?: (path: string, handler: MethodHandler) => MethodHandler,
-    pools: ServerPools = {},
+    limits: ServerPools & Partial<KeepAlive> = {},
   ) {
     this.#grpc = new GrpcServer({
       onSlowRequest: (path) => this.slowRequests.emit(path),
       receiveLimitBytes,
-      ...pools,
+      ...limits,
       ...(injectFault && { injectFault }),
     });
   }

@@ -7,6 +7,7 @@ import { defaultLogLimits } from '../replica/snapshots/compactor.js';
 import { fittingStateMemoryBytes } from '../bootstrap/scratch-state.js';
 import { replicaId } from '../replicated-log/ids.js';
 import { formatAddress, isHttpUrl, isLoopback, parseAddress, type Address } from '../rpc/address.js';
+import type { KeepAlive } from '../rpc/keep-alive.js';
 import { silentLogger, type Logger } from '../runtime/logger.js';
 import {
   defaultRequestLimits,
@@ -59,6 +60,10 @@ export interface NodeConfig extends Given<NodeOptions>, Given<LoginOptions>, Dir
   readonly relay?: RelayConfig | undefined;
   /** Whether HTTP gives no access to keys, through the JSON gateway or the live page. */
   readonly isGatewayOff?: boolean;
+  /** Whether `/health` fails during an alarm, as that of etcd does. */
+  readonly isAlarmUnhealthy?: boolean;
+  /** Applies to the connections of clients. */
+  readonly keepAlive?: KeepAlive | undefined;
   readonly etcdTrust?: EtcdTrust;
   readonly listings?: MemberSettings['listings'];
   readonly roundTimeoutMs: number;

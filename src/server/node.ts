@@ -3,6 +3,7 @@ import type { AccessControl } from '../api/access/access-control.js';
 import type { Health } from '../api/admin/health.js';
 import type { ServiceBackend } from '../replica/requests/service-backend.js';
 import type { Address } from '../rpc/address.js';
+import { clientKeepAlive } from '../rpc/keep-alive.js';
 import { Server } from '../rpc/server.js';
 import { openAccess, type AccessFor } from './access.js';
 import type { NodeConfig } from './config.js';
@@ -74,8 +75,13 @@ export class Node {
     const access = await openAccess(config);
     const tls = await openTls(config, logger, config.etcdTrust);
     const newServer = await serverFactory(config);
-    const clientServer = newServer(undefined, 'clients');
-    const peerServer = newServer(undefined, config.listeners.clients === undefined ? 'clients' : 'peers');
+    const { listeners, keepAlive = clientKeepAlive } = config;
+    const clientServer = newServer(undefined, 'clients', keepAlive);
+    const peerServer = newServer(
+      undefined,
+      listeners.clients === undefined ? 'clients' : 'peers',
+      listeners.shared === 'peers' ? keepAlive : undefined,
+    );
     return new Node(config, monitoring, tls, access, clientServer, peerServer);
   }
 

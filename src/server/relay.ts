@@ -3,6 +3,7 @@ import { pipeline } from 'node:stream';
 import { descriptorLimit } from '../nodejs/descriptors.js';
 import type { RelayMode, Route } from '../replica/relay-mode.js';
 import { formatAddress, isLoopback, isWildcard, type Address } from '../rpc/address.js';
+import { probeWhenIdle } from '../rpc/keep-alive.js';
 import { answerProbe } from '../rpc/relay-probe.js';
 import type { Gate } from '../rpc/server.js';
 import { errorMessage } from '../runtime/errors.js';
@@ -29,7 +30,6 @@ export function routeOf({ listen, hasTls, target }: RelayConfig, peer: Address):
 
 /** gRPC gives up a connection after this time, and a socket that is not read yet does not report that. */
 const connectLimitMs = 20_000;
-const keepAliveMs = 30_000;
 /** Two pipelines share each socket, and Node.js would warn of their listeners. */
 const listenerLimit = 24;
 /** Of the descriptors of the process. A relayed connection takes two. */
@@ -137,8 +137,7 @@ export class Relay {
     }
     const etcd = this.#connect();
     this.#track(etcd);
-    for (const side of [socket, etcd])
-      side.setMaxListeners(listenerLimit).setNoDelay().setKeepAlive(true, keepAliveMs);
+    for (const side of [socket, etcd]) probeWhenIdle(side.setMaxListeners(listenerLimit).setNoDelay());
     const onEnd = (error: Error | null): void => {
       if (error) for (const side of [socket, etcd]) side.destroy();
     };

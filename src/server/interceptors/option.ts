@@ -2,6 +2,7 @@ import type { ServerInterceptor } from '@grpc/grpc-js';
 import type { InjectFault, MethodHandler } from '../../grpc-server/call.js';
 import type { ServerPools } from '../../grpc-server/server.js';
 import { memoryLimitBytes, usableHeapBytes } from '../../nodejs/memory.js';
+import type { KeepAlive } from '../../rpc/keep-alive.js';
 import { Server } from '../../rpc/server.js';
 import { MemoryPlan } from '../../runtime/memory-plan.js';
 import type { Given } from '../../bootstrap/members.js';
@@ -38,15 +39,16 @@ function poolsFor(callers: Callers): ServerPools {
 /** Returns a function that creates servers. Loads the adapter for interceptors, and the code of all messages, only if it is needed. */
 export async function serverFactory(
   options: Given<IncomingCallOptions>,
-): Promise<(guard?: Guard, callers?: Callers) => Server> {
+): Promise<(guard?: Guard, callers?: Callers, keepAlive?: KeepAlive) => Server> {
   const { injectFault, serverInterceptors = [] } = options;
   if (!hasInterceptors(options))
-    return (guard, callers = 'peers') => new Server(injectFault, guard, poolsFor(callers));
+    return (guard, callers = 'peers', keepAlive) =>
+      new Server(injectFault, guard, { ...poolsFor(callers), ...keepAlive });
   const { intercepted } = await import('./handler.js');
-  return (guard, callers = 'peers') =>
+  return (guard, callers = 'peers', keepAlive) =>
     new Server(
       injectFault,
       (path, handler) => intercepted(path, guard?.(path, handler) ?? handler, serverInterceptors),
-      poolsFor(callers),
+      { ...poolsFor(callers), ...keepAlive },
     );
 }

@@ -80,7 +80,8 @@ export async function serveClientServices(
     maxRequestBytes,
     listings,
     isGatewayOff = false,
-  }: { readonly logger: Logger; readonly isGatewayOff?: boolean } & Pick<
+    isAlarmUnhealthy = false,
+  }: { readonly logger: Logger; readonly isGatewayOff?: boolean; readonly isAlarmUnhealthy?: boolean } & Pick<
     EtcdSettings,
     'watches' | 'maxRequestBytes' | 'listings'
   >,
@@ -139,6 +140,7 @@ export async function serveClientServices(
     isGatewayOff ? undefined : gateway,
     ({ authorization, connection }) =>
       access?.readsAllKeys({ metadata: metadataOf({ authorization }), connection }) ?? true,
+    isAlarmUnhealthy,
   );
   pageSetting.metricsServer?.serveHttp((_, response) => response.writeHead(404).end(), pageAt);
   access?.file?.watch();

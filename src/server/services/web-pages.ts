@@ -5,6 +5,7 @@ import { textPage, type Page, type PageAt, type PageClient } from '../../grpc-se
 import type { ServiceBackend } from '../../replica/requests/service-backend.js';
 import type { Server } from '../../rpc/server.js';
 import { isClosed } from '../../state/administration.js';
+import { hasAlarm } from '../../state/quotas/quota.js';
 
 const json = (value: object, status = 200): Page => ({
   status,
@@ -28,6 +29,7 @@ export function serveWebPages(
   metricsPage: (showsPrefixes: boolean) => Promise<Page>,
   gateway?: HttpApi,
   readsAllKeys: (client: PageClient) => boolean = () => false,
+  isAlarmUnhealthy = false,
 ): PageAt {
   // One connection can send a thousand requests at once, and needs no token for them.
   const inProgress = new Map<boolean, Promise<Page>>();
@@ -36,7 +38,10 @@ export function serveWebPages(
       metricsPage(showsPrefixes).finally(() => inProgress.delete(showsPrefixes)),
     );
   const pages = new Map<string, (query: URLSearchParams, client: PageClient) => Page | Promise<Page>>([
-    ['/health', (query) => healthOf(replica, query)],
+    [
+      '/health',
+      (query) => (isAlarmUnhealthy ? alarmOf(replica, query) : undefined) ?? healthOf(replica, query),
+    ],
     // A restart repairs nothing as long as the process responds.
     ['/livez', () => textPage(200, 'ok')],
     ['/readyz', (query) => readinessOf(replica, query)],
@@ -58,6 +63,14 @@ export function serveWebPages(
     gateway,
   );
   return (target, client) => load(target, client, []);
+}
+
+/** The full disk of another member is an alarm too, but this one can still write. */
+function alarmOf(replica: ServiceBackend, query: URLSearchParams): Page | undefined {
+  if (query.getAll('exclude').includes('NOSPACE')) return undefined;
+  const { limits, fullDisks } = replica.space;
+  const isFull = (limits !== undefined && hasAlarm(limits)) || fullDisks.includes(replica.status().id);
+  return isFull ? json({ health: 'false', reason: 'ALARM NOSPACE' }, 503) : undefined;
 }
 
 /** A serializable read needs no majority. */
