@@ -84,6 +84,78 @@ describe('a setting of etcd', () => {
     });
   });
 
+  describe('in a spelling that etcd accepts', () => {
+    const url = 'http://127.0.0.1:2380';
+    const member = ['name: a', `initial-advertise-peer-urls: ${url}`];
+
+    for (const lines of [
+      [`initial-cluster: a=${url},`],
+      [`initial-cluster: a= HTTP://me@127.0.0.1:2380?b`],
+      ['initial-cluster: default=http://localhost:2380'],
+      ['name: b', 'name: a', '---', 'name: c'],
+      ['client-transport-security: { allowed-cn: [] }'],
+      ['version: 1', 'auto-tls: true', 'other: [{ a: b }]'],
+    ])
+      it(`means what it does there: ${lines.join(', ')}`, async () => {
+        const expected = JSON.stringify((await readFile(...member)).config);
+        const { config, settings } = await readFile(...member, ...lines);
+        expect(JSON.stringify(config)).to.equal(expected);
+        expect(settings.isOn('version')).to.equal(false);
+      });
+
+    it('leaves [::1] to its own listener beside localhost', async () => {
+      const { config } = await read('--listen-client-urls=http://localhost:2379,http://[::1]:2379');
+      expect(config.listeners.clients).to.include({ host: '127.0.0.1' });
+    });
+
+    it('is refused with a remedy if it has both schemes on one address', async () => {
+      const start = read('--listen-client-urls=http://127.0.0.1:2379,https://127.0.0.1:2379');
+      expect((await rejection(start, CommandFailure)).message).to.include('give each its own port');
+    });
+
+    it('is refused with a remedy if a value continues at the margin, which YAML forbids', async () => {
+      for (const lines of [
+        ['name: "a', 'b"'],
+        ['log-outputs: [', 'stderr', ']'],
+      ])
+        expect((await rejection(readFile(...lines), CommandFailure)).message)
+          .to.include('at line')
+          .and.include('indent');
+    });
+
+    it('is octal after a zero', async () => {
+      expect((await read('--election-timeout=01000')).config.settings.electionTimeoutMs).to.equal(512);
+    });
+
+    it('can be a file with only comments, but not an empty one', async () => {
+      expect((await readFile('# name: a')).config.dataDirectory).to.equal('default.etcd');
+      expect((await rejection(readFile(''), CommandFailure)).message).to.include('the file is empty');
+    });
+
+    it('allows only the whole name of a certificate that contains a comma', async () => {
+      const { config } = await readFile('peer-transport-security: { allowed-cn: ["Shop, Inc."] }');
+      expect(config.etcdTrust?.peers.commonNames).to.deep.equal(['Shop, Inc.']);
+    });
+
+    it('does not allow every certificate if it lists only empty names', async () => {
+      const { message } = await rejection(read('--peer-cert-allowed-cn=,'), CommandFailure);
+      expect(message).to.include('Expected at least one item');
+    });
+  });
+
+  describe('that sets the pings', () => {
+    for (const [line, pingAfterMs, pingTimeoutMs] of [
+      ['--grpc-keepalive-interval=10s --grpc-keepalive-timeout=5s', 10_000, 5000],
+      ['--grpc-keepalive-interval=10s', 10_000, 20_000],
+      ['--grpc-keepalive-timeout=5s', 7_200_000, 5000],
+      ['--grpc-keepalive-interval=10s --grpc-keepalive-timeout=0', 7_200_000, 20_000],
+      ['--grpc-keepalive-interval=1ms --grpc-keepalive-timeout=1ns', 1000, 1000],
+    ] as const)
+      it(`applies: ${line}`, async () => {
+        expect((await read(line)).config.keepAlive).to.deep.equal({ pingAfterMs, pingTimeoutMs });
+      });
+  });
+
   describe('that only tunes', () => {
     for (const [line, instead] of [
       ['--max-request-bytes=33554432', '10485760'],

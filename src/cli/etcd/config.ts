@@ -7,7 +7,7 @@ import { identityFile, storedIdentity, type DirectoryIdentity } from '../../repl
 import { checkedListing } from '../../replica/membership/handshake-wire.js';
 import type { MemberListing } from '../../replica/membership/handshake.js';
 import { formatAddress, isLoopback, isWildcard, parseAddress } from '../../rpc/address.js';
-import { durationMsOf } from '../../runtime/duration.js';
+import type { KeepAlive } from '../../rpc/keep-alive.js';
 import type { BackupOptions } from '../../backup/schedule.js';
 import { replicaConfig, type FurtherListener, type ReplicaConfig } from '../../server/config.js';
 import {
@@ -31,21 +31,28 @@ import {
   dataDirectoryOf,
   defaultUrls,
   initialMembers,
+  listedNameOf,
   nameOf,
   ownMember,
   parseUrl,
   peerUrlsOf,
+  urlListOf,
   type NamedMember,
   type Url,
 } from './members.js';
 import type { Settings } from './settings.js';
 import { clientTlsOf, peerTlsOf, trustOf } from './tls.js';
+import { parseDuration, parseWhole } from './values.js';
 
 const hourMs = 3_600_000;
 /** As in etcd. */
 const electionTimeoutLimitMs = 50_000;
+/** As in etcd. */
+const shortestProgressMs = 100;
 /** Above any disk, and low enough for sums of sizes to stay exact. */
 const quotaLimitBytes = 1e15;
+/** The defaults of etcd's flags. Those of gRPC, which apply in etcd if a flag is 0, are the same. */
+const etcdKeepAlive: KeepAlive = { pingAfterMs: 2 * hourMs, pingTimeoutMs: 20_000 };
 
 export const oneOf =
   (...choices: string[]) =>
@@ -53,13 +60,6 @@ export const oneOf =
     if (choices.includes(text)) return text;
     throw new RangeError(`Expected one of ${choices.join(', ')}`);
   };
-
-/** Go and YAML also accept `1_000` and `0x10`, and Helm writes large numbers as `8.589934592e+09`. */
-function parseWhole(text: string): number {
-  const value = /^[+-]?\d/.test(text) ? Number(text.replaceAll('_', '')) : NaN;
-  if (Number.isInteger(value)) return value;
-  throw new RangeError('Expected a whole number');
-}
 
 const parseCount =
   (lowest: number, highest?: number) =>
@@ -69,7 +69,14 @@ const parseCount =
 function compactionOf(settings: Settings): CompactionPolicy | undefined {
   const isByRevision = settings.parsed('auto-compaction-mode', oneOf('periodic', 'revision')) === 'revision';
   return settings.parsed('auto-compaction-retention', (text) => {
-    const policy = parseRetention(text, isByRevision);
+    const policy = parseRetention(text.replace(/^[+-]/, ''), isByRevision);
+    if (policy !== undefined && text.startsWith('-')) {
+      settings.replaced.set(
+        'auto-compaction-retention',
+        'the history is not compacted, because the retention is negative',
+      );
+      return undefined;
+    }
     if (policy !== 'not-a-count') return policy;
     // etcd keeps as many revisions as the duration has nanoseconds, which in practice is all of them.
     settings.replaced.set(
@@ -127,6 +134,22 @@ function relayOf(settings: Settings): RelayConfig | undefined {
   return { listen: from, hasTls: listen.hasTls, target: to };
 }
 
+/** Either flag replaces both of Synod's defaults with etcd's, because a short timeout is only harmless with rare pings. */
+function keepAliveOf(settings: Settings): KeepAlive | undefined {
+  const [intervalMs, timeoutMs] = ['grpc-keepalive-interval', 'grpc-keepalive-timeout'].map((name) =>
+    settings.parsed(name, (text) => {
+      const givenMs = parseDuration(text);
+      if (givenMs <= 0 || givenMs >= 1000) return givenMs;
+      settings.replaced.set(name, 'the shortest duration applies: 1s');
+      return 1000;
+    }),
+  );
+  if (intervalMs === undefined && timeoutMs === undefined) return undefined;
+  const pingAfterMs = intervalMs ?? etcdKeepAlive.pingAfterMs;
+  const pingTimeoutMs = timeoutMs ?? etcdKeepAlive.pingTimeoutMs;
+  return pingAfterMs > 0 && pingTimeoutMs > 0 ? { pingAfterMs, pingTimeoutMs } : etcdKeepAlive;
+}
+
 function tuningOf(settings: Settings): Given<Omit<JoinClusterOptions, 'join' | 'peerAddress'>> {
   const replace = (name: string, value: number, instead: string): number => {
     settings.replaced.set(name, instead);
@@ -142,10 +165,9 @@ function tuningOf(settings: Settings): Given<Omit<JoinClusterOptions, 'join' | '
     clamped(name, lowestRequestLimits[unit], highestRequestLimits[unit]);
   const interval = (name: string): number | undefined =>
     settings.parsed(name, (text) => {
-      const givenMs = durationMsOf(text);
-      return givenMs > 24 * hourMs
-        ? replace(name, 24 * hourMs, 'the longest interval applies: 24h')
-        : givenMs || undefined;
+      const givenMs = parseDuration(text);
+      if (givenMs > 24 * hourMs) return replace(name, 24 * hourMs, 'the longest interval applies: 24h');
+      return givenMs > 0 ? Math.max(givenMs, shortestProgressMs) : undefined;
     });
   const quotaBytes = clamped('quota-backend-bytes', -Infinity, quotaLimitBytes);
   return {
@@ -200,11 +222,11 @@ function placeOf(
 ): Place {
   const isJoining = settings.parsed('initial-cluster-state', oneOf('new', 'existing')) === 'existing';
   const listed = settings.text('initial-cluster') === undefined ? [] : members;
-  const others = listed.filter(({ name }) => name !== nameOf(settings)).flatMap(({ urls }) => urls);
+  const others = listed.filter(({ name }) => name !== listedNameOf(settings)).flatMap(({ urls }) => urls);
   if (found !== undefined) {
     const { replica: id, clusterId } = found;
     const given =
-      advertisedAddress(settings) ?? listed.find(({ name }) => name === nameOf(settings))?.address;
+      advertisedAddress(settings) ?? listed.find(({ name }) => name === listedNameOf(settings))?.address;
     if (found.members.some((member) => member.id === id))
       return {
         id,
@@ -241,9 +263,26 @@ function placeOf(
   };
 }
 
+/** @throws CommandFailure */
+function listenUrlsOf(settings: Settings, name: string): Url[] {
+  const urls = urlListOf(settings, name) ?? [];
+  const addresses = urls.map(({ address }) => address);
+  const shared = addresses.find(
+    (address, index) => addresses.indexOf(address) < index && !address.endsWith(':0'),
+  );
+  if (shared !== undefined)
+    throw wrongUsage(`--${name} has ${shared} with and without TLS; give each its own port`);
+  // etcd listens on only one address of localhost, so the other can have a URL of its own.
+  return urls.map((url) =>
+    url.address.startsWith('localhost:') && addresses.includes(url.address.replace('localhost', '[::1]'))
+      ? { ...url, address: url.address.replace('localhost', '127.0.0.1') }
+      : url,
+  );
+}
+
 /** Translates the settings of etcd. @throws CommandFailure, OptionsError, StorageDamage, DirectoryMismatch, UnusableDirectory */
 export async function configOf(settings: Settings): Promise<ReplicaConfig> {
-  const urls = (name: string): Url[] => settings.list(name, parseUrl) ?? [];
+  const urls = (name: string): Url[] => listenUrlsOf(settings, name);
   const [client = defaultUrls.clients, ...clients] = urls('listen-client-urls');
   // The first listener determines the scheme of this member.
   const [peer = defaultUrls.peers, ...peers] = urls('listen-peer-urls').sort(
@@ -257,7 +296,7 @@ export async function configOf(settings: Settings): Promise<ReplicaConfig> {
     ...listeners('metrics', urls('listen-metrics-urls')),
   ];
   const members = initialMembers(settings);
-  const advertised = urls('advertise-client-urls');
+  const advertised = urlListOf(settings, 'advertise-client-urls') ?? [];
   const tuning = tuningOf(settings);
   const relay = relayOf(settings);
   const found = await identityOf(settings);
@@ -286,6 +325,8 @@ export async function configOf(settings: Settings): Promise<ReplicaConfig> {
     furtherListeners: [...further, ...listeners('peers', peers)],
     relay,
     isGatewayOff: settings.text('enable-grpc-gateway') !== undefined && !settings.isOn('enable-grpc-gateway'),
+    isAlarmUnhealthy: true,
+    keepAlive: keepAliveOf(settings),
     etcdTrust: trustOf(settings),
     listings: listings.set(formatAddress(config.peerAddress), own),
     compaction: compactionOf(settings),

@@ -12,8 +12,14 @@ export const mappedFlags = words(`
   election-timeout watch-progress-notify-interval experimental-watch-progress-notify-interval
   auto-compaction-mode auto-compaction-retention quota-backend-bytes max-request-bytes max-txn-ops
   auth-token auth-token-ttl bcrypt-cost log-level enable-grpc-gateway force-new-cluster
+  grpc-keepalive-interval grpc-keepalive-timeout
   backup-dir backup-interval backup-keep backup-archive hold-state-version rebuild keep-cluster
   access relay-listen relay-to trail-dir trail-max-bytes trail-max-age`);
+
+/** etcd accepts these flags of its first versions as switches, and ignores them. */
+const obsoleteFlags = words(`
+  cluster-active-size cluster-remove-delay cluster-sync-interval config force max-result-buffer max-retry-attempts
+  peer-heartbeat-interval peer-election-timeout retry-interval snapshot v vv test.coverprofile test.outputdir`);
 
 /** Flags that only tune etcd, or ask for what Synod always does. A name that ends with a dash stands for all that begin with it. */
 const replacements: readonly (readonly [names: string, instead: string])[] = [
@@ -31,10 +37,9 @@ const replacements: readonly (readonly [names: string, instead: string])[] = [
     'backend- compaction- memory-mlock bootstrap-defrag-threshold-megabytes txn-mode-write-with-shared-buffer stop-grpc-service-on-defrag',
     'the store has no such setting, and serves during compaction and defragmentation',
   ],
-  [
-    'max-concurrent-streams grpc- raft-',
-    'connections have fixed timeouts, and the calls of a client are limited by their memory',
-  ],
+  ['grpc-keepalive-min-time', 'clients may ping as often as they like'],
+  ['max-concurrent-streams grpc-', 'the calls of a client are limited by their memory'],
+  ['raft-', 'connections between members adapt their timeouts to the network'],
   ['socket-', 'a restart can listen on the same port at once, but two processes cannot share one'],
   ['max-learners', 'a cluster can have 64 members, learners included'],
   ['strict-reconfig-check', 'a change of members that would cost the majority is always refused'],
@@ -71,7 +76,7 @@ export function replacementOf(flag: string): string | undefined {
   const name = flag.replace(/^experimental-/, '');
   const matches = (entry: string): boolean => (entry.endsWith('-') ? name.startsWith(entry) : name === entry);
   const found = replacements.find(([names]) => names.split(' ').some(matches));
-  return found?.[1] ?? (name === flag ? undefined : 'it has no effect');
+  return found?.[1] ?? (name === flag && !obsoleteFlags.has(name) ? undefined : 'it has no effect');
 }
 
 const listMembers = 'list the members in --initial-cluster';
@@ -100,15 +105,20 @@ const switches = words(`
   peer-auto-tls unsafe-no-fsync memory-mlock pre-vote initial-election-tick-advance strict-reconfig-check debug keep-cluster`);
 
 /** Whether a flag never takes the next argument as its value. */
-export const isSwitch = (name: string): boolean => switches.has(name) || name.startsWith('enable-');
+export const isSwitch = (name: string): boolean =>
+  switches.has(name) || obsoleteFlags.has(name) || name.startsWith('enable-');
 
 /** Whether a refused flag has no effect in etcd with this value. */
 export function isOff(name: string, value: string): boolean {
-  if (isSwitch(name)) return /^(|false|f|0|no|n|off)$/i.test(value);
-  return (
-    value === '' || (name === 'proxy' && value === 'off') || (name === 'host-whitelist' && value === '*')
-  );
+  if (isSwitch(name) || name === 'proxy') return /^(|false|f|0|no|n|off)$/i.test(value);
+  return value === '' || (name === 'host-whitelist' && value.split(',').includes('*'));
 }
+
+/** At the top level of its file, etcd ignores these. The other settings of TLS apply there, because they can only add protection. */
+const ignoredOutsideSections = words(`
+  version config-file auto-tls peer-auto-tls client-crl-file peer-crl-file peer-client-cert-file peer-client-key-file`);
+
+export const isReadOutsideSections = (name: string): boolean => !ignoredOutsideSections.has(name);
 
 export const isKnown = (name: string): boolean =>
   mappedFlags.has(name) || refusedFlags.has(name) || replacementOf(name) !== undefined;

@@ -23,12 +23,32 @@ export function parseUrl(text: string): Url {
   return { text, address: formatAddress(parseAddress(address)), hasTls: scheme.endsWith('s') };
 }
 
+/** In etcd's settings, the case of the scheme does not matter, and a user, a query and a fragment have no effect. @throws RangeError */
+function parseListedUrl(written: string): Url {
+  const text = written.trim().replace(/^[a-z]+:/i, (scheme) => scheme.toLowerCase());
+  if (text.startsWith('unix')) return { ...parseUrl(text.replace(/^(unixs?):(?!\/\/)/, '$1://')), text };
+  const plain = text.replace(/\/\/(?:[^/?#]*@)?([^?#]*).*$/, '//$1').replace(/:0+(?=\d+$)/, ':');
+  // The zone of an address of IPv6 is escaped.
+  return { ...parseUrl(plain.replace('%25', '%')), text: plain };
+}
+
+/** Two spellings of one URL count once. @throws CommandFailure */
+export const urlListOf = (settings: Settings, name: string): Url[] | undefined =>
+  settings
+    .list(name, parseListedUrl)
+    ?.filter(
+      (url, index, all) =>
+        index === all.findIndex(({ address, hasTls }) => address === url.address && hasTls === url.hasTls),
+    );
+
 export const defaultUrls = {
   clients: parseUrl('http://localhost:2379'),
   peers: parseUrl('http://localhost:2380'),
 };
 
 export const nameOf = (settings: Settings): string => settings.text('name') ?? 'default';
+/** The items of --initial-cluster are trimmed, so a name loses its leading spaces there. */
+export const listedNameOf = (settings: Settings): string => nameOf(settings).trimStart();
 export const dataDirectoryOf = (settings: Settings): string =>
   settings.text('data-dir') ?? `${nameOf(settings)}.etcd`;
 export const clusterTokenOf = (settings: Settings): string =>
@@ -41,18 +61,18 @@ const urlsOf = (urls: readonly Url[]): string[] =>
   sortedUrls(urls.map(({ address, hasTls }) => urlWith(hasTls ? 'https' : 'http', address)));
 
 function parseEntry(text: string): NamedUrl {
-  const [, name, url] = /^([^=]*)=(.+)$/.exec(text) ?? [];
+  const [, name, url] = /^([^=]*)=(.+)$/s.exec(text) ?? [];
   if (name === undefined || url === undefined) throw new RangeError('Expected NAME=URL,NAME=URL,…');
-  return { name, ...parseUrl(url) };
+  return { name, ...parseListedUrl(url) };
 }
 
 const advertised = (settings: Settings): Url[] | undefined =>
-  settings.list('initial-advertise-peer-urls', parseUrl);
+  urlListOf(settings, 'initial-advertise-peer-urls');
 
 /** Ids follow from the sorted names. The address of a member with several URLs is the first in sorted order. @throws CommandFailure */
 export function initialMembers(settings: Settings): NamedMember[] {
   const alone = (advertised(settings) ?? [defaultUrls.peers]).map((url) => ({
-    name: nameOf(settings),
+    name: listedNameOf(settings),
     ...url,
   }));
   const sortKey = ({ name, address }: NamedUrl): string => `${name}\0${address}`;
@@ -75,7 +95,7 @@ export const advertisedAddress = (settings: Settings): string | undefined =>
 
 /** @throws CommandFailure unless --initial-cluster lists this member as it advertises itself */
 export function ownMember(settings: Settings, members: readonly NamedMember[]): NamedMember {
-  const own = members.find(({ name }) => name === nameOf(settings));
+  const own = members.find(({ name }) => name === listedNameOf(settings));
   if (own === undefined)
     throw wrongUsage(
       `--initial-cluster has no member named "${nameOf(settings)}"; set --name to one of its names`,
@@ -102,7 +122,7 @@ export function peerUrlsOf(
   const isListed = isFirstStart || settings.text('initial-cluster') !== undefined;
   const members = isListed ? initialMembers(settings) : [];
   const given = advertised(settings);
-  const own = given ? urlsOf(given) : members.find(({ name }) => name === nameOf(settings))?.urls;
+  const own = given ? urlsOf(given) : members.find(({ name }) => name === listedNameOf(settings))?.urls;
   if ((own?.length ?? 0) > urlLimit) throw wrongUsage(`a member can have at most ${urlLimit} peer URLs`);
   const hasTls = listening.some((url) => url.hasTls);
   return {
