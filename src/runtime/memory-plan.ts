@@ -23,6 +23,8 @@ interface Row {
   readonly most: number;
   /** A container that is too small for the sizes of a heap of 256 MiB lowers the size as far as this. Default: not at all. */
   readonly floor?: number;
+  /** The size stays whole until the others have lost half of their distance from their floors. */
+  readonly shrinksLast?: true;
   /** How often the size counts in the sum. Default: once. */
   readonly times?: number;
   /** The size also limits a single request or the store, so a small container does not lower it. */
@@ -55,7 +57,7 @@ const everyReplica = {
   /** The calls of all client connections. At the floor, the 1,000 calls that any connection may have fit. */
   openCalls: { size: 16, most: 256, floor: 8 },
   /** Partly received and paused requests. Two of the largest messages fit, and at the floor one. */
-  incompleteRequests: { size: 24, most: 256, floor: 13 },
+  incompleteRequests: { size: 24, most: 256, floor: 13, shrinksLast: true },
   /** Responses that clients have not read. A deferred response for each open call fits, so one reading client is never disconnected. */
   unreadResponses: { size: 40, most: 256, floor: 21 },
   /** The same two for the JSON gateway. */
@@ -159,9 +161,8 @@ export class MemoryPlan {
   #bytesOf(row: Row): number {
     const bytes = bytesOf(row, row.followsHeap ? this.heapBytes : this.#scaleBytes);
     const floorBytes = mebibyte * (row.floor ?? Infinity);
-    return bytes <= floorBytes
-      ? bytes
-      : Math.floor(floorBytes + this.#shareAboveFloor * (bytes - floorBytes));
+    const share = row.shrinksLast ? Math.min(1, 2 * this.#shareAboveFloor) : this.#shareAboveFloor;
+    return bytes <= floorBytes ? bytes : Math.floor(floorBytes + share * (bytes - floorBytes));
   }
 
   #peakOf(rows: readonly Row[]): number {

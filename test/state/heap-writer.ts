@@ -10,7 +10,11 @@ export const heapBytes = (): number => {
 
 /** Puts random text, because V8 could share the memory of equal values. */
 export class Writer {
-  readonly state = new KeyValueStateMachine({ sessionParameters: defaultSessionParameters });
+  readonly state = new KeyValueStateMachine({
+    sessionParameters: defaultSessionParameters,
+    // The usual history would take longer to fill than the tests run.
+    usedHistoryLimitBytes: 1024 * 1024,
+  });
   #sequence = 0;
 
   constructor() {

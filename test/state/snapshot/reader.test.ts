@@ -8,6 +8,7 @@ import {
   keyLimitBytes,
   valueLimitBytes,
   type SessionParameters,
+  keptRequestLimits,
 } from '../../../src/state/limits.js';
 import { KeyValueStateMachine } from '../../../src/state/machine.js';
 import { clientId, type Command } from '../../../src/state/operation.js';
@@ -84,6 +85,15 @@ const versionedState = (initialStateVersion?: number): KeyValueStateMachine => {
   ]);
   return machine;
 };
+
+function withForgottenRequests(): KeyValueStateMachine {
+  const machine = versionedState();
+  const result = { kind: 'put-hash', previousValue: 'v'.repeat(129) } as const;
+  const writeHash = { first: 1, second: 2 };
+  machine.requests.keep({ id: 'long', startMs: 9, owner: 7, key: 'k', writeHash, result }, keptRequestLimits);
+  machine.requests.kept.addForgotten([{ fromMs: 3, throughMs: 5 }]);
+  return machine;
+}
 
 let chunks: Uint8Array[];
 let contents: ChunkContent[];
@@ -171,8 +181,8 @@ const formats = [
   },
   {
     format: 3,
-    state: versionedState,
-    kinds: ['header', 'sessions', 'requests', 'leases', 'newest', 'superseded', 'footer'],
+    state: withForgottenRequests,
+    kinds: ['header', 'sessions', 'requests', 'kept-requests', 'kept-requests', 'leases', 'newest', 'superseded', 'footer'],
   },
 ];
 

@@ -30,6 +30,8 @@ export type Kind =
 
 export const methodNames: Readonly<Record<string, readonly string[]>> = {
   'etcdserverpb.KV': ['Range', 'RangeStream', 'Put', 'DeleteRange', 'Txn', 'Compact'],
+  'synod.once.v1.KV': ['Put', 'DeleteRange', 'Txn', 'Compact'],
+  'synod.once.v1.Lease': ['LeaseGrant', 'LeaseRevoke'],
   'etcdserverpb.Watch': ['Watch'],
   'etcdserverpb.Lease': ['LeaseGrant', 'LeaseRevoke', 'LeaseKeepAlive', 'LeaseTimeToLive', 'LeaseLeases'],
   'etcdserverpb.Cluster': ['MemberAdd', 'MemberRemove', 'MemberUpdate', 'MemberList', 'MemberPromote'],

@@ -106,6 +106,7 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
   'docs/operate/sizing.md': [{ command: 'max-old-space-size', prints: /^8\d{3}$/m }],
   'docs/operate/checking-linearizability.md': [{ command: 'check --duration', ...shortCheck }],
   'docs/develop/clients.md': [
+    { command: 'new Clerk', prints: /^hello$/m },
     { command: 'synod shell', mention: true, append: '<<< "get greeting"', prints: /hello/ },
     { command: 'retry.mjs', prints: /stored: one;$/m },
   ],
