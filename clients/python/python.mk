@@ -17,8 +17,6 @@ $(PYTHON_BUILD)/suite: $(PYTHON_BUILD)/.built
 	  'exec $(PYTHON_BIN)/python clients/python/tests/suite.py "$$@"' > $@
 	chmod +x $@
 
-interop: $(PYTHON_BUILD)/suite
-
 lint-python: $(PYTHON_BUILD)/.built ## check the style, the types and the generated messages of the Python client
 	$(PYTHON_BIN)/ruff check --no-cache --config $(PYTHON_CONFIG) $(PYTHON_SOURCES)
 	$(PYTHON_BIN)/ruff format --no-cache --config $(PYTHON_CONFIG) --check $(PYTHON_SOURCES)

@@ -13,7 +13,6 @@ import { hangLimitText } from '../../support/run-client.js';
 import { untilWritten } from './until-written.js';
 
 const programs = 'build/interop';
-const descriptors = 'build/descriptors.binpb';
 
 /** Debian's, of etcd 3.4, and a current one. */
 const versions = ['etcdctl', `${programs}/etcd/etcdctl`];
@@ -226,8 +225,8 @@ describe('clients of etcd', () => {
         seconds,
       ),
       runClient(
-        `${programs}/venv/bin/python`,
-        ...['test/external/interop/python/etcd_client.py', descriptors, endpoints, 'python', seconds],
+        'build/clients/python/venv/bin/python',
+        ...['test/external/interop/python/etcd_client.py', endpoints, 'python', seconds],
       ),
     ]);
     const counters = ['go', 'java', 'python'].map((client) => `${client}-counter`);

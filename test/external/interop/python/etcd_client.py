@@ -1,4 +1,4 @@
-"""Uses a cluster through gRPC and the package aetcd, while replicas may fail: etcd_client.py DESCRIPTORS ENDPOINTS PREFIX SECONDS
+"""Uses a cluster through Synod's client and the package aetcd, while replicas may fail: etcd_client.py ENDPOINTS PREFIX SECONDS
 
 Prints what went wrong, and exits with code 1. The replica at the last endpoint must not fail, because aetcd uses one alone.
 """
@@ -8,46 +8,30 @@ import sys
 import time
 
 import aetcd
-from google.protobuf import descriptor_pb2, message_factory
 
-from repeat import repeating_channel
+from synod_client import Clerk
 
-descriptors, endpoints, prefix, seconds = sys.argv[1:]
-with open(descriptors, "rb") as file:
-    messages = message_factory.GetMessages(descriptor_pb2.FileDescriptorSet.FromString(file.read()).file)
-channel = repeating_channel(f"ipv4:{endpoints}")
-
-
-def call(service, method, request, reply, **fields):
-    package = service.split(".")[0]
-    send = channel.unary_unary(
-        f"/{service}/{method}",
-        messages[f"{package}.{request}"].SerializeToString,
-        messages[f"{package}.{reply}"].FromString,
-    )
-    return send(messages[f"{package}.{request}"](**fields), timeout=120)
+endpoints, prefix, seconds = sys.argv[1:]
+clerk = Clerk(endpoints, timeout=120)
 
 
 def count():
     """Increments a counter without a condition, which works only if each write runs once. Returns the last value."""
-    key = f"{prefix}-counter".encode()
+    key = f"{prefix}-counter"
     end = time.monotonic() + int(seconds)
     last = 0
     while time.monotonic() < end:
         last += 1
-        call("etcdserverpb.KV", "Put", "PutRequest", "PutResponse", key=key, value=str(last).encode())
-        found = call("etcdserverpb.KV", "Range", "RangeRequest", "RangeResponse", key=key).kvs[0]
-        assert (found.version, found.value) == (last, str(last).encode()), found
+        clerk.put(key, str(last))
+        found = clerk.get(key)
+        assert (found.version, found.text) == (last, str(last)), found
     return last
 
 
 def lead():
-    name, service = f"{prefix}-election".encode(), "v3electionpb.Election"
-    lease = call("etcdserverpb.Lease", "LeaseGrant", "LeaseGrantRequest", "LeaseGrantResponse", TTL=600).ID
-    won = call(service, "Campaign", "CampaignRequest", "CampaignResponse", name=name, lease=lease, value=b"one")
-    leader = call(service, "Leader", "LeaderRequest", "LeaderResponse", name=name)
-    assert leader.kv.value == b"one", leader
-    call(service, "Resign", "ResignRequest", "ResignResponse", leader=won.leader)
+    with clerk.elect(f"{prefix}-election", "one", ttl=600):
+        leader = clerk.holder(f"{prefix}-election")
+        assert leader.text == "one", leader
 
 
 async def use_keys(client):
