@@ -119,8 +119,9 @@ const down: Check = (members, all) => {
   return { state: 'down', detail: `${subject(found, 'has', 'have')} not responded${since}. ${advice}` };
 };
 
+/** A link that drops long packets drops the status too, so what its peers know of a member comes first. */
 const unreachable: Check = (members) => {
-  const found = members.filter(({ report }) => report === undefined);
+  const found = members.filter(({ report, behindMs }) => report === undefined && behindMs === 0);
   if (found.length === 0) return undefined;
   const detail = `${subject(found, 'is', 'are')} unreachable from here, but recently had contact with other replicas.`;
   return { state: 'unreachable', detail };

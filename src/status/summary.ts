@@ -201,7 +201,9 @@ function summarizeService(members: readonly MemberState[], newest: ReachableStat
   const { state, detail } = withNextStep(condition, moveFinding(reports), upgrade);
   const isClosed = reports.some((report) => report.serving && isClosedToClients(report));
   const activity = isClosed ? 'running, closed to clients' : 'serving';
-  const isUnknown = voters.some((voter) => voter.report === undefined && isRunning(voter, members));
+  const isUnknown = voters.some(
+    (voter) => voter.report === undefined && isRunning(voter, members) && !isBehind(voter),
+  );
   const replicas = voters.length === 1 ? 'replica' : 'replicas';
   return {
     state,

@@ -31,7 +31,13 @@ const nameAll = (reports: readonly ReachableStatus[]): string =>
     : nameReplicas(reports.toSorted((a, b) => a.id - b.id));
 
 function mixedReleases(reports: readonly ReachableStatus[]): string {
-  const releases = Map.groupBy(reports, ({ version }) => version);
+  // Builds between two releases differ only in their commits.
+  const namesCommits = reports.every(
+    ({ version, commit }) => version === reports[0]?.version && (commit ?? 'unknown') !== 'unknown',
+  );
+  const releases = Map.groupBy(reports, ({ version, commit }) =>
+    namesCommits ? `${version} (${commit})` : version,
+  );
   if (releases.size < 2) return '';
   const parts = [...releases].map(([version, running]) => `${version} on ${nameAll(running)}`);
   return `The releases differ: ${parts.join(', ')}.`;

@@ -221,6 +221,14 @@ const cases: [name: string, answers: ReachableStatus[], start: string][] = [
     'warning: 2 of 3 replicas are serving. The cluster cannot tolerate another failure. Replica 2 has been behind the others for 6 s.',
   ],
   [
+    'a voter that stays behind, and whose own status is too long for its link',
+    cluster({ all: { peers: [peerReport(1), peerReport(2), peerReport(3, { behindMs: 6000 })] } }).slice(
+      0,
+      2,
+    ),
+    'warning: 2 of 3 replicas are serving. The cluster cannot tolerate another failure. Replica 3 has been behind the others for 6 s.',
+  ],
+  [
     'a diverged voter, whose last Hello has reached only one peer',
     cluster({
       down: [3],
@@ -334,6 +342,12 @@ describe('the summary of a cluster', () => {
         .to.include('The releases differ: 0.8.0 on replicas 1 and 2, 0.7.0 on replica 3.')
         .and.include('State version 17 is active until all members run a release that supports 18.')
         .and.include('access file');
+    });
+
+    it('names the commits of builds with one version', () => {
+      expect(summarize(cluster({ each: { 3: { commit: '4567cdef' } } })).upgrade).to.equal(
+        'The releases differ: 0.5.0 (0123abcd) on replicas 1 and 2, 0.5.0 (4567cdef) on replica 3.',
+      );
     });
 
     it('names the replicas that hold the state version, also beside a problem', () => {

@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { namesOf } from '../../../../src/cli/member/members.js';
 import { runClient } from '../../../support/run-client.js';
 import {
   temporaryDirectory,
@@ -99,7 +100,7 @@ describe('a rolling upgrade under the clerks of a release', () => {
         await writeSnapshots(cluster, current, contents);
         await expectContents(cluster, current, contents);
         expect(await cluster.stateVersion()).to.equal(stateVersion);
-        const held = `State version ${stateVersion} is active until you restart replicas 1, 2 and 3 without \`${hold}\`.`;
+        const held = `State version ${stateVersion} is active until you restart ${namesOf(ids)} without \`${hold}\`.`;
         await cluster.until('the status names the held version', async () => {
           const { stdout } = await runClient(['status', '--endpoints', endpoints.join()]);
           return stdout.replaceAll(/\s+/g, ' ').includes(held);
