@@ -136,22 +136,21 @@ func (c *call) run(ctx context.Context) error {
 }
 
 // attempt sends the request once, and returns nil if that succeeds. It records doubt and stalls.
-func (c *call) attempt(callCtx context.Context) *failure {
-	ctx, route := newRoute(callCtx)
-	defer route.cancel(nil)
-	// A large message on a slow link looks like silence, so later attempts are left to their time limit.
-	route.onSilence = wait
+func (c *call) attempt(ctx context.Context) *failure {
+	route := &route{}
 	if c.kind == keyless {
+		// Such a change has only one chance, and therefore gets all of the caller's time.
+		ctx, route.cancel = context.WithCancel(ctx)
 		route.onSilence = leaveUnlessAlone
-	} else if c.stalls < 2 {
-		route.onSilence = leave
+	} else {
+		ctx, route.cancel = context.WithTimeout(ctx, c.firstTimeout<<min(c.stalls, 10))
+		// A large message on a slow link looks like silence, so later attempts are left to their time limit.
+		if c.stalls < 2 {
+			route.onSilence = leave
+		}
 	}
-	// A keyless change has only one chance, and therefore gets all of the caller's time.
-	if c.kind != keyless {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, c.firstTimeout<<min(c.stalls, 10))
-		defer cancel()
-	}
+	defer route.cancel()
+	ctx = route.attach(ctx)
 	path := c.method
 	if c.kind == keyed {
 		ctx, path = c.key.attach(ctx), oncePaths[c.method]
@@ -228,7 +227,7 @@ func (c *call) shouldRetry(ctx context.Context, failed *failure) bool {
 		return canCure && c.tokenRefusals < maxTokenRefusals
 	case code == codes.ResourceExhausted:
 		retry = failed.hasRetryAfter
-	case known == rpctypes.ErrNoLeader && requiresLeader(ctx):
+	case known == rpctypes.ErrNoLeader && hasMetadata(ctx, rpctypes.MetadataRequireLeaderKey):
 		failed.route.member.avoid()
 		retry = time.Since(c.leaderlessSince) < leaderPatience
 	case code == codes.Unavailable, code == codes.DeadlineExceeded, code == codes.Canceled:
@@ -240,9 +239,4 @@ func (c *call) shouldRetry(ctx context.Context, failed *failure) bool {
 		retry = c.rejections < failed.route.members
 	}
 	return retry && !(c.kind == keyless && c.inDoubt)
-}
-
-func requiresLeader(ctx context.Context) bool {
-	md, _ := metadata.FromOutgoingContext(ctx)
-	return len(md[rpctypes.MetadataRequireLeaderKey]) > 0
 }

@@ -57,6 +57,9 @@ func (k RequestKey) attach(ctx context.Context) context.Context {
 
 // hasOwnMetadata reports whether the caller identifies the write by metadata, which a key would contradict.
 func hasOwnMetadata(ctx context.Context) bool {
-	md, _ := metadata.FromOutgoingContext(ctx)
-	return len(md[idHeader]) > 0 || len(md[sessionHeader]) > 0
+	return hasMetadata(ctx, idHeader) || hasMetadata(ctx, sessionHeader)
+}
+
+func hasMetadata(ctx context.Context, name string) bool {
+	return len(metadata.ValueFromOutgoingContext(ctx, name)) > 0
 }

@@ -24,9 +24,10 @@ const (
 
 // A route travels in the context of an attempt or a stream, and links it to the picker.
 type route struct {
-	ctx       context.Context
-	cancel    context.CancelCauseFunc
-	onSilence silencePolicy
+	// cancel ends the context of the attempt. isAbandoned is set if silence was the reason.
+	cancel      context.CancelFunc
+	isAbandoned atomic.Bool
+	onSilence   silencePolicy
 	// The picker sets member before anything is sent, so an attempt without one was not executed.
 	member *member
 	// members is the number of members among which the picker chose.
@@ -35,15 +36,18 @@ type route struct {
 
 type routeKey struct{}
 
-func newRoute(ctx context.Context) (context.Context, *route) {
-	r := &route{}
-	r.ctx, r.cancel = context.WithCancelCause(ctx)
-	return context.WithValue(r.ctx, routeKey{}, r), r
+func (r *route) attach(ctx context.Context) context.Context {
+	return context.WithValue(ctx, routeKey{}, r)
+}
+
+func (r *route) abandon() {
+	r.isAbandoned.Store(true)
+	r.cancel()
 }
 
 // explain returns errSilent for the error of an attempt that was cancelled by silence, and any other error unchanged.
 func (r *route) explain(err error) error {
-	if status.Code(err) == codes.Canceled && context.Cause(r.ctx) == errSilent {
+	if status.Code(err) == codes.Canceled && r.isAbandoned.Load() {
 		return errSilent
 	}
 	return err
@@ -61,12 +65,11 @@ func (p *picker) Pick(info balancer.PickInfo) (balancer.PickResult, error) {
 	stop := func() bool { return false }
 	if r, ok := info.Ctx.Value(routeKey{}).(*route); ok {
 		r.member, r.members = m, len(p.members)
-		abandon := func() { r.cancel(errSilent) }
 		switch {
 		case r.onSilence == leaveEarly:
-			stop = context.AfterFunc(m.inUse, abandon)
+			stop = context.AfterFunc(m.inUse, r.abandon)
 		case r.onSilence == leave, r.onSilence == leaveUnlessAlone && p.endpoints > 1:
-			stop = context.AfterFunc(m.responsive, abandon)
+			stop = context.AfterFunc(m.responsive, r.abandon)
 		}
 	}
 	m.asked.Store(true)

@@ -30,14 +30,14 @@ func (c *clerk) interceptStream(ctx context.Context, desc *grpc.StreamDesc, conn
 		}
 	}
 	ctx, token := c.login.attach(ctx, method)
-	ctx, route := newRoute(ctx)
-	route.onSilence = leaveUnlessAlone
+	route := &route{onSilence: leaveUnlessAlone}
+	ctx, route.cancel = context.WithCancel(route.attach(ctx))
 	if isResumed(method) {
 		route.onSilence = leaveEarly
 	}
 	inner, err := streamer(ctx, desc, conn, method, options...)
 	if err != nil {
-		route.cancel(nil)
+		route.cancel()
 		return nil, route.explain(err)
 	}
 	return &stream{ClientStream: inner, route: route, canLogIn: token != nil && isResumed(method)}, nil
@@ -49,7 +49,7 @@ func (s *stream) RecvMsg(message any) error {
 		err = errStaleToken
 	}
 	if err != nil {
-		s.route.cancel(nil)
+		s.route.cancel()
 		return s.route.explain(err)
 	}
 	s.route.member.noteResponse()
