@@ -20,9 +20,11 @@ const connectionFields: ReadonlySet<string> = new Set([
   'upgrade',
 ]);
 
+export const isValidValue = (value: string): boolean => !/[\0\r\n]/.test(value);
+
 const isValidField = ({ name, value }: HeaderField): boolean =>
   /^[!#$%&'*+\-.^_`|~0-9a-z]+$/.test(name) &&
-  !/[\0\r\n]/.test(value) &&
+  isValidValue(value) &&
   !connectionFields.has(name) &&
   (name !== 'te' || value === 'trailers');
 

@@ -1,12 +1,12 @@
 import { HeaderDecoder, type HeaderField } from './hpack.js';
-import { parseRequest, type HttpRequest } from './http-request.js';
+import { isValidValue, parseRequest, type HttpRequest } from './http-request.js';
 import type { Stream, StreamHost } from './stream.js';
 
 /** Creates the stream of a request. Requests with the same headers share it. */
 export interface OpenStream {
   (id: number, host: StreamHost): Stream;
-  /** Serves a request that differs only in `grpc-timeout`. Returns undefined if that is invalid. */
-  withTimeout?: (timeout: string, fields: readonly HeaderField[]) => OpenStream | undefined;
+  /** Serves a request that differs only in the values of its metadata. Returns undefined if its timeout is invalid. */
+  withFields?: (fields: readonly HeaderField[]) => OpenStream | undefined;
 }
 
 /** Decides by the headers how a request is served. Undefined stands for headers that are too large. */
@@ -17,20 +17,19 @@ interface KnownBlock {
   readonly open: OpenStream;
 }
 
-interface TimedRequest {
+interface RoutedRequest {
   readonly fields: readonly HeaderField[];
-  readonly timeoutIndex: number;
   readonly open: OpenStream;
 }
 
 const maxKnownBlocks = 8;
-const maxTimedRequests = 4;
+const maxRoutedRequests = 4;
 const maxKnownBytes = 512;
 
 /**
  * Decodes the headers of requests. A client that repeats a request sends the same bytes again once its fields are in the dynamic
- * table. Such a block is recognised without decoding it. The timeout of a Go client differs in each request, so its blocks are decoded,
- * but not checked and routed again.
+ * table. Such a block is recognised without decoding it. A timeout or a request id differs in each request, so such blocks are decoded,
+ * but not routed again.
  */
 export class RequestDecoder {
   private readonly decoder = new HeaderDecoder();
@@ -38,7 +37,7 @@ export class RequestDecoder {
   /** The version of the dynamic table for which `known` is valid. */
   private knownVersion = 0;
   private next = 0;
-  private readonly timed: TimedRequest[] = [];
+  private readonly routed: RoutedRequest[] = [];
 
   constructor(
     private readonly route: Route,
@@ -70,9 +69,8 @@ export class RequestDecoder {
   }
 
   private routeAsBefore(fields: readonly HeaderField[]): OpenStream | undefined {
-    for (const request of this.timed) {
-      if (differsOnlyInTimeout(request, fields))
-        return request.open.withTimeout?.(fields[request.timeoutIndex]?.value ?? '', fields);
+    for (const request of this.routed) {
+      if (differsOnlyInMetadata(request.fields, fields)) return request.open.withFields?.(fields);
     }
     return undefined;
   }
@@ -80,10 +78,8 @@ export class RequestDecoder {
   private routeNew(fields: readonly HeaderField[]): OpenStream | undefined {
     const request = parseRequest(fields);
     const open = request && this.route(request);
-    if (open?.withTimeout !== undefined) {
-      const timeoutIndex = fields.findIndex(({ name }) => name === 'grpc-timeout');
-      if (this.timed.unshift({ fields, timeoutIndex, open }) > maxTimedRequests) this.timed.pop();
-    }
+    if (open?.withFields !== undefined && this.routed.unshift({ fields, open }) > maxRoutedRequests)
+      this.routed.pop();
     return open;
   }
 
@@ -98,13 +94,17 @@ export class RequestDecoder {
   }
 }
 
-function differsOnlyInTimeout(known: TimedRequest, fields: readonly HeaderField[]): boolean {
-  if (known.fields.length !== fields.length) return false;
+const decidesRoute = (name: string): boolean =>
+  name.startsWith(':') || name === 'content-type' || name === 'grpc-encoding' || name === 'te';
+
+function differsOnlyInMetadata(known: readonly HeaderField[], fields: readonly HeaderField[]): boolean {
+  if (known.length !== fields.length) return false;
   for (let index = 0; index < fields.length; index += 1) {
-    const before = known.fields[index];
+    const before = known[index];
     const now = fields[index];
-    if (before?.name !== now?.name || (before?.value !== now?.value && index !== known.timeoutIndex))
-      return false;
+    if (before === now) continue;
+    if (now === undefined || before?.name !== now.name) return false;
+    if (before.value !== now.value && (decidesRoute(now.name) || !isValidValue(now.value))) return false;
   }
   return true;
 }

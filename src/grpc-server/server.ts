@@ -242,22 +242,21 @@ export class GrpcServer {
         metadata: [['grpc-accept-encoding', 'identity,deflate,gzip']],
       });
     }
-    const timeout = metadata.get('grpc-timeout');
-    const timeoutMs = timeout === undefined ? undefined : parseTimeout(timeout);
-    if (timeout !== undefined && timeoutMs === undefined)
-      return this.failing({ code: statusCode.invalidArgument, message: `invalid grpc-timeout ${timeout}` });
-    const fieldBytes = fields.reduce(
-      (sum, { name, value }) => sum + name.length + value.length + 32,
-      request.authority?.length ?? 0,
-    );
-    const open = this.opener({ path, metadata, handler, timeoutMs, encoding, fieldBytes });
-    if (timeout === undefined || contentLength !== undefined) return expecting(contentLength, open);
-    open.withTimeout = (otherTimeout, allFields): OpenStream | undefined => {
-      const otherMs = parseTimeout(otherTimeout);
-      if (otherMs === undefined) return undefined;
-      const other = new ReceivedMetadata(allFields.slice(-fields.length), request.authority);
-      return this.opener({ path, metadata: other, handler, timeoutMs: otherMs, encoding, fieldBytes });
+    const openWith = (own: ReceivedMetadata): OpenStream | undefined => {
+      const timeout = own.get('grpc-timeout');
+      const timeoutMs = timeout === undefined ? undefined : parseTimeout(timeout);
+      if (timeout !== undefined && timeoutMs === undefined) return undefined;
+      let fieldBytes = request.authority?.length ?? 0;
+      for (const { name, value } of own.fields) fieldBytes += name.length + value.length + 32;
+      return this.opener({ path, metadata: own, handler, timeoutMs, encoding, fieldBytes });
     };
+    const open = openWith(metadata);
+    if (open === undefined) {
+      const message = `invalid grpc-timeout ${metadata.get('grpc-timeout') ?? ''}`;
+      return this.failing({ code: statusCode.invalidArgument, message });
+    }
+    if (contentLength !== undefined) return expecting(contentLength, open);
+    open.withFields = (all) => openWith(new ReceivedMetadata(all.slice(-fields.length), request.authority));
     return open;
   }
 

@@ -49,6 +49,15 @@ describe('the gRPC server with the habits of Go clients', () => {
     expect(await call('metadata', '6x', 'token', 'a')).to.equal('invalid grpc-timeout 6x');
   });
 
+  it('checks each request that differs from an earlier one only in a value', async () => {
+    expect(await call('unary', '1H', 'grpc-encoding', 'identity')).to.equal('echo');
+    expect(await call('unary', '1H', 'grpc-encoding', 'other')).to.equal('unknown encoding other');
+    expect(await call('metadata', '1H', 'token', 'a')).to.equal('a 1H');
+    client.send(requestHeaders((streamId += 2), '/echo/metadata', ['grpc-timeout', '1H'], ['token', 'a\nb']));
+    await nextTurn();
+    expect(client.frames.at(-1)).to.include({ type: frameType.rstStream, streamId });
+  });
+
   it('gives each request its own deadline', async () => {
     client.send(requestHeaders((streamId += 2), '/echo/never', ['grpc-timeout', '1H'], ['token', 'a']));
     expect(await call('never', '1m', 'token', 'a')).to.equal('deadline exceeded');
