@@ -1,5 +1,5 @@
 import { keyLimitBytes, requestIdLimitBytes, valueLimitBytes } from './limits.js';
-import { idIn, startTextIn } from './sessions/request-name.js';
+import { idIn } from './sessions/request-name.js';
 import type { Operation, Session } from './operation.js';
 
 const checkText = (name: string, text: string, limitBytes: number): string | undefined => {
@@ -18,16 +18,15 @@ export function operationProblem(operation: Operation): string | undefined {
 
 export const badRequestId = `a request id has up to ${requestIdLimitBytes} printable ASCII characters`;
 
+/** A time in seconds has fewer digits, and one in microseconds more. */
+const validName = new RegExp(`^[ -~]{1,${requestIdLimitBytes}}(?:\\t[1-9]\\d{11,13})?$`);
+
 /** Describes an invalid request id, or an invalid start after it, else undefined. */
 export function requestIdProblem(name = ''): string | undefined {
-  const [id, start] = [idIn(name), startTextIn(name)];
-  if (!/^[ -~]*$/.test(id) || id.length > requestIdLimitBytes) return badRequestId;
-  if (start === undefined) return undefined;
+  if (name === '' || validName.test(name)) return undefined;
+  const id = idIn(name);
   if (id === '') return 'the start of a call needs a request id';
-  // A time in seconds has fewer digits, and one in microseconds more.
-  return /^[1-9]\d{11,13}$/.test(start)
-    ? undefined
-    : 'the start of a call must be in whole milliseconds since 1970';
+  return validName.test(id) ? 'the start of a call must be in whole milliseconds since 1970' : badRequestId;
 }
 
 /** Describes a sequence outside the window (R8), else undefined. */

@@ -21,7 +21,7 @@ const features: Readonly<Record<number, string>> = {
   15: 'quotas of prefixes, and owners of sessions',
   16: 'sessions for the etcd API, and the fence of a migration',
   17: 'authors in the audit trail',
-  18: 'the protection of the whole cluster by an access file, and leases and the full history for writes of KVService',
+  18: 'retries by the clients for Go and Python, the protection of the whole cluster by an access file, and leases and the full history for writes of KVService',
 };
 
 /** Servers of primary-backup need no id. */

@@ -7,16 +7,11 @@
 
 import { Hasher, HashSum, type Hash64 } from '../../runtime/hash.js';
 import type { KeptRequestLimits } from '../limits.js';
+import type { RequestBlock } from '../mvcc/disk/file.js';
 import { allTime, covers, unionOf, type Period, type Periods } from './forgotten-starts.js';
 import type { Owner } from './owner.js';
 import { indexBytesPerRecord, RequestIndex } from './request-index.js';
 import { encodeRecord, recordsIn, type RequestRecord } from './request-record.js';
-
-export interface RequestBlock {
-  /** The sequence of the first record. */
-  readonly first: number;
-  readonly records: Uint8Array;
-}
 
 export interface KeptView {
   readonly blocks: readonly RequestBlock[];

@@ -3,7 +3,7 @@ import { hashText } from '../texts/hashed-text.js';
 import { recordedRepliesLimitBytes, type KeptRequestLimits } from '../limits.js';
 import type { WriteResult } from '../operation.js';
 import { KeptRequests, type KeptView } from './kept-requests.js';
-import { idIn, requestName } from './request-name.js';
+import { requestName } from './request-name.js';
 import type { RequestRecord } from './request-record.js';
 import { noOwner, ownerField, type Owner } from './owner.js';
 import { recordedReply, replyBytes, resultText, type RecordedReply } from './session-entry.js';
@@ -79,6 +79,12 @@ const reused = (id: string): WriteResult => ({
 /** Part of the state version. A result with a longer text is not packed with its id. */
 const packedTextLimit = 128;
 
+const isLong = (result: WriteResult): boolean =>
+  (result.kind === 'stored' && typeof result.outcome !== 'string'
+    ? result.outcome.succeeded
+    : resultText(result)
+  ).length > packedTextLimit;
+
 /** Stands for such a result in `KeptRequests`. */
 const responseLost: WriteResult = { kind: 'refused', refusal: 'response-lost', detail: '' };
 
@@ -116,8 +122,7 @@ export class RecentRequests {
   }
 
   /** Returns the result for a write whose id is known, and undefined if the write is to run. */
-  recorded(name: string, identity: WriteIdentity): WriteResult | undefined {
-    const id = idIn(name);
+  recorded(id: string, identity: WriteIdentity): WriteResult | undefined {
     const reply = this.#find(id)?.reply ?? this.kept.find(id);
     if (reply?.writeHash === undefined) return undefined;
     return identity.hasHash(reply.writeHash) ? reply.result : reused(id);
@@ -137,11 +142,15 @@ export class RecentRequests {
   /** From state version 18 on, this replaces `record` and `import`. */
   keep(record: RequestRecord, limits: KeptRequestLimits, isImported?: true): void {
     const { id, result, writeHash, owner } = record;
-    const text = resultText(result);
-    if (text.length <= packedTextLimit) return this.kept.add(record, limits);
+    if (!isLong(result)) return this.kept.add(record, limits);
     this.kept.add({ ...record, result: responseLost }, limits);
     if (this.#find(id) !== undefined) return;
-    const reply = recordedReply({ sequence: this.#next, result, text: hashText(text), writeHash });
+    const reply = recordedReply({
+      sequence: this.#next,
+      result,
+      text: hashText(resultText(result)),
+      writeHash,
+    });
     this.add({ id, isImported, ...ownerField(owner), reply });
   }
 
@@ -217,7 +226,8 @@ export class RecentRequests {
   }
 
   #find(id: string): RecordedRequest | undefined {
-    return this.#own.requests.get(id) ?? this.#imported.requests.get(id);
+    // Even an empty map would hash the id.
+    return this.size === 0 ? undefined : (this.#own.requests.get(id) ?? this.#imported.requests.get(id));
   }
 
   /** The newest request must stay, because a replica that loads a snapshot derives `#next` from it (R13). */

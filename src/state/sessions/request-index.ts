@@ -5,8 +5,6 @@ const leastSlots = 64;
 /** Two typed arrays have a slot for each record, and a third one for each bucket. Up to half of the slots are unused. */
 export const indexBytesPerRecord = 2 * 3 * Int32Array.BYTES_PER_ELEMENT;
 
-const hashOf = (id: string): number => new Hasher().text(id).finish().first;
-
 /**
  * Finds the sequences of the records that may have an id. A `Map` of a million ids would not fit into the heap of a small replica.
  *
@@ -20,10 +18,13 @@ export class RequestIndex {
   /** The sequence of the next record. */
   next = 1;
   size = 0;
+  /** An id is added directly after the search for it. */
+  #lastId: string | undefined;
+  #lastHash = 0;
 
   add(id: string): void {
     if (this.size === this.#hashes.length) this.#resize(2 * this.size);
-    this.#link(this.next, hashOf(id));
+    this.#link(this.next, this.#hashOf(id));
     this.next += 1;
     this.size += 1;
   }
@@ -36,7 +37,7 @@ export class RequestIndex {
 
   /** Returns the first result of `read`, which gets the sequences from the newest on. */
   find<Found>(id: string, read: (sequence: number, id: string) => Found | undefined): Found | undefined {
-    const hash = hashOf(id);
+    const hash = this.#hashOf(id);
     const mask = this.#hashes.length - 1;
     let link = this.#newest[hash & mask] ?? 0;
     for (let lastAge = 0, age = (this.next - link) >>> 0; age > lastAge && age <= this.size;) {
@@ -47,6 +48,12 @@ export class RequestIndex {
       age = (this.next - link) >>> 0;
     }
     return undefined;
+  }
+
+  #hashOf(id: string): number {
+    if (id !== this.#lastId) this.#lastHash = new Hasher().text(id).finish().first;
+    this.#lastId = id;
+    return this.#lastHash;
   }
 
   #link(sequence: number, hash: number): void {

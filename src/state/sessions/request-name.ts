@@ -16,12 +16,15 @@ export function idIn(name: string): string {
   return end < 0 ? name : name.slice(0, end);
 }
 
-export function startTextIn(name: string): string | undefined {
-  const end = name.indexOf(separator);
-  return end < 0 ? undefined : name.slice(end + 1);
-}
-
+/** Returns NaN unless the start has only digits. */
 export function startIn(name: string): number | undefined {
-  const text = startTextIn(name);
-  return text === undefined ? undefined : Number(text);
+  const end = name.indexOf(separator);
+  if (end < 0) return undefined;
+  // `Number` takes several times as long for a text above 2^31, and accepts other forms.
+  let startMs = 0;
+  for (let index = end + 1; index < name.length; index += 1) {
+    const digit = name.charCodeAt(index) - 48;
+    startMs = digit >= 0 && digit <= 9 ? 10 * startMs + digit : NaN;
+  }
+  return startMs;
 }

@@ -32,6 +32,9 @@ const tags = tagsOf('synod.snapshot.v1.KeptRecord', {
   text: 11,
 });
 
+const digitsOf = (bits: readonly boolean[]): string =>
+  bits.reduce((text, bit) => text + (bit ? '1' : '0'), '');
+
 function writeResult(writer: Writer, result: WriteResult): void {
   writer.number(tags.kind, kindNumbers[result.kind]);
   if (result.kind === 'put-hash') writer.text(tags.text, result.previousValue);
@@ -43,7 +46,7 @@ function writeResult(writer: Writer, result: WriteResult): void {
     writer
       .number(tags.revision, outcome.revision)
       .number(tags.changes, outcome.changes)
-      .text(tags.text, outcome.succeeded.map(Number).join(''));
+      .binaryString(tags.text, digitsOf(outcome.succeeded));
 }
 
 export const encodeRecord: (record: RequestRecord) => Buffer = Writer.encoder((writer, record) => {

@@ -1,10 +1,16 @@
 import { HashSum } from '../../runtime/hash.js';
 import type { Table, TableBatch } from '../../runtime/table.js';
-import { hasDigest, openStore, putRestRows, restChunks } from '../mvcc/disk/file.js';
+import {
+  hasDigest,
+  openStore,
+  putRequestBlocks,
+  putRestRows,
+  requestBlocks,
+  restChunks,
+} from '../mvcc/disk/file.js';
 import { emptyStore } from '../mvcc/store.js';
 import { tallyFor } from '../mvcc/tally.js';
 import { addHashes } from '../sessions/kept-requests.js';
-import { putRequestBlocks, requestBlocks } from './request-rows.js';
 import type { NewSink, StateBuilder } from './builder.js';
 import { storeChunks } from './store-chunks.js';
 import { createSnapshot, type ViewSnapshot } from './writer.js';

@@ -52,7 +52,9 @@ export function* applyWrite(context: SlotContext, write: Write, isPostponed: boo
   const { version, sessions } = state;
   const store = state.store.versions;
   const { session } = write;
-  const requestId = version.hasRequestIds ? write.requestId : undefined;
+  const name = version.hasRequestIds ? write.requestId : undefined;
+  const requestId = name === undefined ? undefined : idIn(name);
+  const startMs = name === undefined ? undefined : startIn(name);
   const operation = prepare(state, write);
 
   // 1. The copy of a batch runs none of the writes that its session covers (R9).
@@ -88,7 +90,7 @@ export function* applyWrite(context: SlotContext, write: Write, isPostponed: boo
   // 5. A copy with a request id gets the recorded result. A write that may be the copy of a forgotten one does not run (R8).
   if (requestId !== undefined) result ??= state.requests.recorded(requestId, identity);
   const isNew = result === undefined && requestId !== undefined;
-  if (isNew && isExpired(state, requestId)) return requestExpired;
+  if (isNew && isExpired(state, startMs)) return requestExpired;
   const isRecordable = isNew && hasRoomForId(state, write.issuer);
   // A later copy of a write with a session could run after this refusal. The session protects it instead.
   if (isNew && !isRecordable && session === undefined) return requestsFull;
@@ -98,7 +100,7 @@ export function* applyWrite(context: SlotContext, write: Write, isPostponed: boo
     context.hasRun = true;
     result =
       'key' in operation ? runText(state, operation) : yield* runOnStore(context, operation, write.issuer);
-    if (isRecordable) recordRequest(state, requestId, identity, result, operation, write.issuer);
+    if (isRecordable) recordRequest(state, requestId, startMs, identity, result, operation, write.issuer);
   }
   if (session !== undefined)
     sessions.record(session, result, version.recordsWriteHashes ? identity.hash : undefined);
@@ -120,7 +122,7 @@ export function recordedResultOf(state: State, write: Write): Result | undefined
     operation.kind === 'text' ? bytesWriteOf(textsOf(operation)) : operation,
   );
   if (session === undefined)
-    return requestId === undefined ? undefined : state.requests.recorded(requestId, identity);
+    return requestId === undefined ? undefined : state.requests.recorded(idIn(requestId), identity);
   if (state.sessions.refuseForeign(session.clientId, write.issuer.owner) !== undefined) return undefined;
   const decision = state.sessions.decideRepeated(session, identity);
   return decision?.kind === 'duplicate' ? decision.result : decision;
@@ -196,10 +198,8 @@ const requestsFull: Result = {
   detail: 'not executed: this user has sent too many request ids within a minute; retry',
 };
 
-function isExpired({ requests }: State, name: string): boolean {
-  const startMs = startIn(name);
-  return startMs !== undefined && covers(requests.kept.forgotten, startMs);
-}
+const isExpired = ({ requests }: State, startMs: number | undefined): boolean =>
+  startMs !== undefined && covers(requests.kept.forgotten, startMs);
 
 const hasRoomForId = ({ version, requests, options }: State, { owner = noOwner }: Issuer): boolean =>
   !version.keepsRequests || requests.kept.makeRoom(owner, keptRequestLimitsOf(options));
@@ -207,6 +207,7 @@ const hasRoomForId = ({ version, requests, options }: State, { owner = noOwner }
 function recordRequest(
   state: State,
   id: string,
+  startMs: number | undefined,
   identity: WriteIdentity,
   result: WriteResult,
   operation: Prepared,
@@ -223,7 +224,7 @@ function recordRequest(
   if (!version.keepsRequests)
     return requests.record(id, identity, result, key, version.hasOwners ? owner : noOwner);
   requests.keep(
-    { id: idIn(id), startMs: startIn(id), owner: owner ?? noOwner, key, writeHash: identity.hash, result },
+    { id, startMs, owner: owner ?? noOwner, key, writeHash: identity.hash, result },
     keptRequestLimitsOf(options),
   );
 }

@@ -150,12 +150,10 @@ export const fastPathMutants: readonly Mutant[] = [
   },
   {
     name: 'request-routed-as-similar-one',
-    rule: 'only the timeout of a request may differ from that of a known one',
+    rule: 'only the metadata of a request may differ from that of a known one',
     engine,
     detectedBy: 'grpc-server/go-clients',
-    edits: [
-      { file: 'grpc-server/request-decoder.js', find: 'index !== known.timeoutIndex', replace: 'false' },
-    ],
+    edits: [{ file: 'grpc-server/request-decoder.js', find: 'decidesRoute(now.name)', replace: 'false' }],
   },
   {
     name: 'known-block-outlives-table',

@@ -18,7 +18,7 @@ const ages = 'replica/requests/request-ages';
 
 export const requestIdMutants: readonly Mutant[] = [
   simulated('start-forgotten-with-its-id', kept, 'this.addForgotten(starts);', ''),
-  simulated('late-attempt-runs', 'state/writes/apply', 'isNew && isExpired(state, requestId)', 'false'),
+  simulated('late-attempt-runs', 'state/writes/apply', 'isNew && isExpired(state, startMs)', 'false'),
   simulated(
     'gap-closed-without-its-start',
     'state/sessions/forgotten-starts',

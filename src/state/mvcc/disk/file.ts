@@ -13,6 +13,7 @@ import { indexedKeysOf, readDeletions } from './pending-deletions.js';
 import { readErasures } from './purge.js';
 import { StoredVersions } from './stored-versions.js';
 
+export { putRequestBlocks, requestBlocks, type RequestBlock } from './request-rows.js';
 export { verifyStore } from './verify.js';
 
 /** Returns a store whose versions are all in a state file. */

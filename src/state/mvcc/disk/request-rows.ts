@@ -1,6 +1,14 @@
-import { rowsOf, type Table, type TableBatch } from '../../runtime/table.js';
-import { addressOf, after, sections } from '../mvcc/disk/layout.js';
-import type { RequestBlock } from '../sessions/kept-requests.js';
+import { rowsOf, type Table, type TableBatch } from '../../../runtime/table.js';
+import { addressOf, after, sections } from './layout.js';
+
+/** Encoded request ids. Once a later block exists, it does not change. */
+export interface RequestBlock {
+  /** The sequence of the first record. */
+  readonly first: number;
+  readonly records: Uint8Array;
+}
+
+const blocksPerStep = 32;
 
 const rowOf = (first: number): string => sections.requestIds + addressOf(first);
 
@@ -24,8 +32,6 @@ export function* putRequestBlocks(
     if ((index + 1) % blocksPerStep === 0) yield 0;
   }
 }
-
-const blocksPerStep = 32;
 
 export function* requestBlocks(table: Table): Generator<RequestBlock> {
   for (const [name, records] of rowsOf({ table }, sections.requestIds, after(sections.requestIds)))
