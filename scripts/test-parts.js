@@ -14,7 +14,7 @@ export const parts = {
     'external/differential/fence-holes- external/differential/way-back- external/differential/gaps. external/differential/moves/',
   etcd: 'external/differential/',
   units: `api/ tooling/bench/ bootstrap/ check/ cli/ client/ external/conformance/ etcd-data/ tooling/examples/ system/fuzz/ gateway/ grpc-server/ external/interop/ correctness/mutants/ nodejs/
-    replica/ replicated-log/ rpc/ runtime/ tooling/scripts/ server/ state/ status/ system/stress/ tls/ trail/ clients-page. package. tidy.`,
+    replica/ replicated-log/ rpc/ runtime/ tooling/scripts/ server/ state/ status/ system/stress/ tls/ trail/ package. tidy.`,
 };
 
 /** `make apps`, `make deploy-test`, `make test-machines`, `make compat` and `make test-bench` run these. */

@@ -1,28 +1,35 @@
 /** A client with one fault of each kind that the driver must see. */
-import { clerkVerbs, serveLines, type Verb } from './clerk-verbs.js';
+import { clerkVerbs, serveLines, type Verb, type Verbs } from './clerk-program.js';
+import type { Language } from './program.js';
 
-const verbs = clerkVerbs();
-const repeated = new Set<string>();
+export const faultyLanguage: Language = {
+  name: 'bad',
+  commandLine: [process.execPath, import.meta.filename],
+};
 
-/** Retries a write whose response was lost as a new call, which the store cannot recognize. */
-const retrying =
-  (verb: 'put' | 'delete' | 'txn'): Verb =>
-  async (words, ...rest) => {
-    const result = await verbs[verb](words, ...rest);
-    const isFirst = !repeated.has(verb) && words.join().includes('withheld');
-    if (!isFirst || result[0] === false) return result;
-    repeated.add(verb);
-    return verbs[verb](words, ...rest);
+/** Makes the write whose response was lost a second time, as a new call that the store cannot recognize. */
+function repeating(verb: Verb): Verb {
+  let hasRepeated = false;
+  return async (words, ...rest) => {
+    const result = await verb(words, ...rest);
+    if (hasRepeated || !words.join().includes('withheld') || result[0] === false) return result;
+    hasRepeated = true;
+    return verb(words, ...rest);
   };
+}
 
-serveLines({
+const withFaults = (verbs: Verbs): Verbs => ({
   ...verbs,
-  txn: retrying('txn'),
-  delete: retrying('delete'),
-  put: async (words, ...rest) => (words[0]?.endsWith('/2') === true ? [] : retrying('put')(words, ...rest)),
+  txn: repeating(verbs.txn),
+  delete: repeating(verbs.delete),
+  put: repeating(async (words, ...rest) =>
+    words[0]?.endsWith('/2') === true ? [] : verbs.put(words, ...rest),
+  ),
   watch: (words, id, printEvent) =>
     verbs.watch(words, id, (event) => {
-      if (!event.includes('/receipts/3 ')) printEvent(event);
+      if (!event.includes('/receipts/2 ')) printEvent(event);
     }),
   campaign: () => Promise.resolve([]),
 });
+
+if (import.meta.main) serveLines(withFaults(clerkVerbs()));

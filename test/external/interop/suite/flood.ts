@@ -32,25 +32,29 @@ function call(session: ClientHttp2Session, headers: Record<string, string>, mess
   });
 }
 
-/** Executes many writes with ids of their own, and then some whose responses have 1 MB. */
+/** Executes many writes with ids, and then some whose responses have 1 MB. They come from the clients' user, whose ids the store would drop first. */
 export async function floodWithIds({ members, root }: Store): Promise<void> {
-  const token = await patiently(() => tokenOf(callAt(members.address), 'root'));
+  const token = await patiently(() => tokenOf(callAt(members.address), 'shop'));
   const session = connect(`http://${members.address}`);
   let ids = 0;
   const write = (path: string, message: Buffer) => {
     ids += 1;
     return call(session, { ':path': path, token, 'synod-request-id': `flood-${ids}` }, message);
   };
-  const request: PutRequest = put('flood', '');
+  const request: PutRequest = put('shop/flood', '');
   const shortPut = KVService.put.requestSerialize(request);
-  const putHash = KVServiceService.putHash.requestSerialize({ key: 'long', value: 'x', session: undefined });
+  const putHash = KVServiceService.putHash.requestSerialize({
+    key: 'shop/long',
+    value: 'x',
+    session: undefined,
+  });
   const sendPuts = async () => {
     for (let sent = 0; sent < idCount / concurrentCalls; sent += 1) await write(KVService.put.path, shortPut);
   };
   try {
     await Promise.all(Array.from({ length: concurrentCalls }, sendPuts));
     for (let sent = 0; sent < longResponseCount; sent += 1) {
-      await root.put('long', 'x'.repeat(1_000_000));
+      await root.put('shop/long', 'x'.repeat(1_000_000));
       await write(KVServiceService.putHash.path, putHash);
     }
   } finally {

@@ -6,11 +6,6 @@ import { once } from 'node:events';
 import { createServer, type Server, type Socket } from 'node:net';
 import { connect, TLSSocket, type SecureContext } from 'node:tls';
 
-/** Has the certificate of the servers, and trusts their authority. */
-export interface GateSecurity {
-  readonly secureContext: SecureContext;
-}
-
 /** The write whose response is to be lost. */
 export interface Loss {
   /** Text that only this write contains. */
@@ -33,12 +28,13 @@ export class Gate {
   readonly #muted = new Set<Socket>();
   readonly #server: Server;
 
-  private constructor(private readonly security: GateSecurity) {
+  private constructor(private readonly secureContext: SecureContext) {
     this.#server = createServer({ noDelay: true }, (socket) => this.#accept(socket));
   }
 
-  static async open(security: GateSecurity): Promise<Gate> {
-    const gate = new Gate(security);
+  /** The context has a certificate that the clients accept, and trusts the members. */
+  static async open(secureContext: SecureContext): Promise<Gate> {
+    const gate = new Gate(secureContext);
     await once(gate.#server.listen(0, '127.0.0.1'), 'listening');
     return gate;
   }
@@ -79,7 +75,12 @@ export class Gate {
     }
     this.arrivals += 1;
     const { hostname: host, port } = new URL(`https://${this.target}`);
-    const member = connect({ host, port: Number(port), ALPNProtocols, ...this.security }).setNoDelay();
+    const member = connect({
+      host,
+      port: Number(port),
+      ALPNProtocols,
+      secureContext: this.secureContext,
+    }).setNoDelay();
     this.#connections.add(member);
     member.on('close', () => {
       this.#connections.delete(member);
@@ -90,7 +91,10 @@ export class Gate {
     for (const each of [socket, member]) each.on('error', () => member.destroy());
     // A hung member completes no handshake, so the gate must not do so in its place.
     member.once('secureConnect', () => {
-      this.#forward(new TLSSocket(socket, { isServer: true, ALPNProtocols, ...this.security }), member);
+      this.#forward(
+        new TLSSocket(socket, { isServer: true, ALPNProtocols, secureContext: this.secureContext }),
+        member,
+      );
     });
   }
 

@@ -14,8 +14,8 @@
  *     resign CAMPAIGN_ID                   ok, once it has resigned and revoked its lease
  */
 import { spawn, type ChildProcessWithoutNullStreams } from 'node:child_process';
+import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { fileURLToPath } from 'node:url';
 
 export interface Language {
   readonly name: string;
@@ -24,13 +24,8 @@ export interface Language {
   readonly onlyWrites?: boolean;
 }
 
-export const nodeProgram = (file: string): string[] => [
-  process.execPath,
-  fileURLToPath(new URL(file, import.meta.url)),
-];
-
 const languages: readonly Language[] = [
-  { name: 'clerk', commandLine: nodeProgram('clerk-program.js') },
+  { name: 'clerk', commandLine: [process.execPath, join(import.meta.dirname, 'clerk-program.js')] },
   { name: 'go', commandLine: ['build/clients/go/suite'] },
   { name: 'python', commandLine: ['build/clients/python/suite'] },
   {

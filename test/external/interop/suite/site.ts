@@ -62,7 +62,7 @@ export class Site {
     const election = new Election(store);
     this.#election = election;
     for (const language of this.languages) {
-      const gates = await Promise.all(tlsAddresses.map(() => Gate.open({ secureContext })));
+      const gates = await Promise.all(tlsAddresses.map(() => Gate.open(secureContext)));
       this.#gates.push(gates);
       for (const [member, gate] of gates.entries())
         if (route === 'gates' || route === member) gate.target = tlsAddresses[member];
@@ -96,7 +96,7 @@ export class Site {
     const goals = this.applications.flatMap(({ language, counts }) =>
       [...counts].map(([activity, count]) => ({
         name: `${language.name}: ${activity}`,
-        // The cache has caught up when it has as many new events as two transfers cause.
+        // Two transfers cause six events.
         isReached: () => (counts.get(activity) ?? 0) >= count + (activity === 'events' ? 6 : 2),
       })),
     );

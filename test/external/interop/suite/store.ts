@@ -7,7 +7,7 @@ import { freePorts } from '../../../support/free-ports.js';
 import { hangLimitMs } from '../../../support/run-settings.js';
 import { until } from '../../../support/until.js';
 import { callAt, enableAuth, passwordOf, type CallMethod } from '../../../support/users.js';
-import { eventOf } from './clerk-verbs.js';
+import { eventOf } from './clerk-program.js';
 
 /** Starts members with TLS. They advertise an address without a server, so that no client finds a way around its gates. */
 export async function startMembers(

@@ -9,8 +9,8 @@ import { failure, range } from '../../../api/etcd/etcd-client.js';
 import { hangLimitMs } from '../../../support/run-settings.js';
 import { until } from '../../../support/until.js';
 import { loggedIn, type CallMethod } from '../../../support/users.js';
+import { faultyLanguage } from './faulty-program.js';
 import { floodWithIds } from './flood.js';
-import { nodeProgram } from './program.js';
 import { Site } from './site.js';
 import { patiently, startMembers, type Store } from './store.js';
 
@@ -183,7 +183,7 @@ describe('the clients of all languages', () => {
   });
 
   it('are judged by a driver that sees each fault of a bad client', async () => {
-    site = new Site([{ name: 'bad', commandLine: nodeProgram('faulty-program.js') }]);
+    site = new Site([faultyLanguage]);
     site.stopsAtFault = false;
     const store = await site.addStore('synod', 1);
     await site.start(store);
@@ -194,7 +194,7 @@ describe('the clients of all languages', () => {
       'doubled: put shop/bad/notes/withheld-2',
       'doubled: delete shop/bad/notes/withheld-3',
       'lost: put shop/bad/notes/2',
-      'in place of "put shop/bad/receipts/3 ',
+      'in place of "put shop/bad/receipts/2 ',
       'two leaders',
     ])
       expect(faults).to.include(fault);
