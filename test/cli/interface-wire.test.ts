@@ -13,6 +13,7 @@ import {
   logCallError,
   refusalError,
   sessionlessWriteError,
+  startInFuture,
   wrongCluster,
 } from '../../src/replica/requests/call-errors.js';
 import { membersNotReady, membersRefused } from '../../src/replica/membership/operations.js';
@@ -97,9 +98,13 @@ const clientErrors = [
       'rights-changed',
       'postponed',
       'request-id-reused',
+      'request-expired',
+      'requests-full',
+      'response-lost',
     ] as const
   ).map((refusal) => refusalError(refusal, '')),
   wrongCluster('a', 'b'),
+  startInFuture(20_000),
   ...(
     [
       'key-not-found',
