@@ -16,7 +16,7 @@ export class Election {
     const holder = await this.store.root.holder(this.name);
     this.#leader = undefined;
     if (holder?.value === candidate) return undefined;
-    return `two leaders: ${candidate}, and ${holder?.value ?? 'nobody'} in the store`;
+    return `two leaders: ${candidate}, and ${holder?.value ?? 'no key'} in the store`;
   }
 
   /** After an error, the key of a candidate can remain or still appear. */

@@ -115,7 +115,7 @@ export class Site {
     );
   }
 
-  /** Loses whatever responses come next, of streams and campaigns too, until each client has lost some. */
+  /** Loses the next responses of any kind, of streams and campaigns too, until each client has lost some. */
   async loseAnyResponses(): Promise<void> {
     const losses = this.applications.map(() => ({ marker: '', isExecuted: () => Promise.resolve(true) }));
     await this.#withhold(losses, () =>

@@ -1,6 +1,6 @@
 import { mkdtemp } from 'node:fs/promises';
 import { join } from 'node:path';
-import { Clerk } from '../../../../src/client/index.js';
+import { Clerk, ClerkError } from '../../../../src/client/index.js';
 import { forLoopback, type TestAuthority } from '../../../support/certificates.js';
 import { etcdMembers, type EtcdMembers, type Product } from '../../../support/etcd-members.js';
 import { freePorts } from '../../../support/free-ports.js';
@@ -54,10 +54,16 @@ export class Store {
     return new Store(members);
   }
 
-  /** Returns the revision of the write. */
-  async put(key: string, value: string): Promise<number> {
-    const { revision } = await this.root.transaction({ then: [{ put: key, value }] });
-    return revision;
+  /** Returns the revision of the write. It is repeated if an election of etcd leaves its outcome unknown. */
+  put(key: string, value: string): Promise<number> {
+    return until(`${key} is written`, hangLimitMs, async () => {
+      try {
+        return (await this.root.transaction({ then: [{ put: key, value }] })).revision;
+      } catch (error) {
+        if (error instanceof ClerkError && error.reason === 'OUTCOME_UNKNOWN') return undefined;
+        throw error;
+      }
+    });
   }
 
   /** Returns the events from one revision through another, which must have a single event below the prefix. */
