@@ -30,6 +30,10 @@ _CHANNEL_OPTIONS = [
     ("grpc.initial_reconnect_backoff_ms", 100),
     ("grpc.max_reconnect_backoff_ms", 1000),
     ("grpc.max_receive_message_length", -1),
+    # gRPC's optional filters and statistics cost CPU time in each call. Of them, the clerk needs deadlines.
+    ("grpc.minimal_stack", 1),
+    ("grpc.enable_channelz", 0),
+    ("grpc.enable_deadline_checking", 1),
 ]
 
 # A member without a leader then rejects a call at once, and ends its streams.
