@@ -33,7 +33,7 @@ export interface Heartbeat {
 export interface Probe {
   readonly kind: 'probe';
   readonly number: number;
-  /** Tests how much the link can carry. The receiver ignores it. */
+  /** Tests how much the link can carry. */
   readonly padding?: Uint8Array;
 }
 
@@ -51,9 +51,11 @@ export interface DelayReport {
 export interface ProbeReply {
   readonly kind: 'probe-reply';
   readonly number: number;
-  /** Whether the sender leads, or follows a live leader over a steady link. */
+  /** Whether the sender leads, or follows a live leader that has not fallen silent. */
   readonly hearsLeader: boolean;
   readonly report: DelayReport;
+  /** Responds to padding, and tests the other direction. */
+  readonly padding?: Uint8Array;
 }
 
 /** Requests a promise. Sent again with a higher `sync` whenever a follower must be synchronized again. */

@@ -10,18 +10,16 @@ import { Listeners, type Trace } from '../../runtime/events.js';
 import type { Random } from '../../runtime/random.js';
 import type { Journal } from '../../storage/journal.js';
 import { emptyLog } from './accepted-log.js';
-import { BusyLinks } from './busy-links.js';
 import { PeerConnections } from './connections.js';
 import { isSameLeadership, OmnipaxosCore, type Leadership } from './core.js';
 import { Fanout } from './fanout.js';
+import { Judge, type SlowMember } from './judge/judge.js';
+import { Rounds } from './judge/rounds.js';
 import { messageProblem, type MessageChecksOptions } from './message-checks.js';
 import type { ClientMessage, Message, OmnipaxosRecord, Outgoing } from './messages.js';
 import { PendingVotes } from './pending-votes.js';
-import { Probes } from './probes.js';
 import type { RecoveredOmnipaxos } from './recovery.js';
-import { RoundLength } from './round-length.js';
 import type { Exchange, OmnipaxosLink } from './service.js';
-import { SlowMemberRules, type SlowMember } from './slow-member.js';
 import { Step, type CoreEvent } from './step.js';
 import { Ticker } from './ticker.js';
 import { traceOutgoing, traceReceived, writePointsOf } from './trace-points.js';
@@ -99,10 +97,8 @@ export class OmnipaxosPeer {
   readonly #mayReportVotes: (() => boolean) | undefined;
   readonly #votingAllowed: Promise<void>;
   readonly #ticker: Ticker;
-  readonly #roundLength: RoundLength;
-  readonly #busyLinks: BusyLinks;
-  readonly #probes: Probes;
-  readonly #slowMemberRules: SlowMemberRules;
+  readonly #rounds: Rounds;
+  readonly #judge: Judge;
   readonly #pendingVotes: PendingVotes;
   readonly #trace: Trace | undefined;
   readonly #onFatalError: (error: unknown) => void;
@@ -138,7 +134,7 @@ export class OmnipaxosPeer {
       step: this.#step,
       mayVote: () => voteGuard.canVote && !this.#closed,
       mayLead: options.mayLead,
-      mustDefer: (responding) => this.#slowMemberRules.mustDefer(responding),
+      mustDefer: (responding) => this.#judge.verdict(responding) === 'wait',
       mayAccept: options.mayAccept,
       hasSpace: () => journal.hasSpace && options.isSaturated?.() !== true,
     });
@@ -157,17 +153,19 @@ export class OmnipaxosPeer {
     this.#leadership = this.#core.leadership;
     this.#reportedDecidedEnd = this.decidedEnd;
     this.#durablyDecidedEnd = this.decidedEnd;
-    this.#roundLength = new RoundLength({ ...options, patience: registry.patience });
-    this.#busyLinks = new BusyLinks((peer) => this.#connections.progressOf(peer), options.electionTimeoutMs);
-    this.#probes = new Probes({
+    this.#rounds = new Rounds({
+      ...options,
+      patience: registry.patience,
+      progressOf: (peer) => this.#connections.progressOf(peer),
+    });
+    this.#judge = new Judge({
       me: registry.me,
       core: this.#core,
       clock,
-      random: options.random,
       electionTimeoutMs: options.electionTimeoutMs,
+      owesHeartbeat: (peer) => this.#rounds.isAwaiting(peer),
       send: (to, message) => this.#connections.send(to, message),
     });
-    this.#slowMemberRules = new SlowMemberRules(registry.me, this.#core, this.#probes);
     this.#pendingVotes = new PendingVotes(clock);
     this.#connections = new PeerConnections({
       registry,
@@ -322,17 +320,17 @@ export class OmnipaxosPeer {
 
   /** The voters that a prompt majority finds slow. */
   get slowMembers(): readonly SlowMember[] {
-    return this.#slowMemberRules.slowMembers;
+    return this.#judge.slowMembers;
   }
 
-  /** See `Probes.areMostPrompt`. */
+  /** See `Judge.areMostPrompt`. */
   areMostPrompt(peers: readonly ReplicaId[]): boolean {
-    return this.#probes.areMostPrompt(peers);
+    return this.#judge.areMostPrompt(peers);
   }
 
   /** How many election timeouts a silent peer is waited for at present. */
   get patienceTimeouts(): number {
-    return this.#roundLength.limitTimeouts;
+    return this.#rounds.limitTimeouts;
   }
 
   /** The value of a decided slot. Recovered values below the floor are returned once, for the state machine. */
@@ -409,32 +407,31 @@ export class OmnipaxosPeer {
     this.#recordDecided();
     this.#ticker.close();
     this.#fanout.close();
-    this.#probes.close();
     this.#connections.close();
     this.#reportLeadership();
   }
 
   #connected(peer: ReplicaId): void {
-    this.#roundLength.onConnected(peer);
+    this.#rounds.onConnected(peer);
     this.#run(() => this.#core.connected(peer));
   }
 
   #disconnected(peer: ReplicaId): void {
     // The core asks the excused peers now, as it asks one that connects.
-    for (const excused of this.#core.excusedPeers) this.#roundLength.onConnected(excused);
-    this.#roundLength.onDisconnected(peer);
-    this.#busyLinks.onDisconnected(peer);
-    this.#probes.onDisconnected(peer);
+    for (const excused of this.#core.excusedPeers) this.#rounds.onConnected(excused);
+    this.#rounds.onDisconnected(peer);
     this.#run(() => this.#core.disconnected(peer));
+    // Its probes follow the heartbeat requests of the core, because their responses are more up to date.
+    this.#judge.onDisconnected(peer);
   }
 
   /** @throws PeerRefusal if no healthy peer sends this message, which ends the stream */
   #receive(peer: ReplicaId, message: Message): void {
     const problem = messageProblem(this.#checks, peer, message);
     if (problem !== undefined) throw this.registry.refuse('garbled', `${message.kind}: ${problem}`, peer);
-    if (message.kind === 'heartbeat') this.#roundLength.onHeartbeat(peer, message.round);
-    this.#busyLinks.onMessage(peer);
-    this.#probes.onMessage(peer, message);
+    if (message.kind === 'heartbeat') this.#rounds.onHeartbeat(peer, message.round);
+    this.#rounds.onMessage(peer);
+    this.#judge.onMessage(peer, message);
     if (this.#trace !== undefined) traceReceived(this.#trace, message);
     this.#run(() => this.#core.receive(peer, message));
     if (message.kind !== 'heartbeat-request') return;
@@ -445,21 +442,20 @@ export class OmnipaxosPeer {
   /** Counts an election timeout. @param stallMs how late it is */
   #tick(stallMs: number): void {
     this.registry.patience.observeDelay(stallMs);
-    this.#probes.tick((peer) => this.#roundLength.isAwaiting(peer));
+    if (this.#judge.tick(stallMs)) this.#ticker.soon((delayMs) => this.#judge.onProbeTime(delayMs));
     this.#advanceRound(this.#core.isLeaderGone);
-    if (this.#slowMemberRules.tick()) this.takeOver();
+    if (this.#judge.verdict() === 'claim') this.takeOver();
     this.#recordDecided();
     this.#onTick.emit();
   }
 
   #advanceRound(mayEndEarly: boolean): void {
     const isLeader = this.leadership.kind !== 'following';
-    const busy = this.#busyLinks.tick((peer) => this.#roundLength.isAwaiting(peer), isLeader);
+    const { hasEnded, busy } = this.#rounds.tick(mayEndEarly, isLeader);
     for (const peer of busy) this.registry.markContact(peer);
-    if (!this.#roundLength.tick(mayEndEarly)) return;
-    this.#busyLinks.onRoundStart();
+    if (!hasEnded) return;
     this.#run(() => this.#core.tick(busy));
-    for (const peer of this.#core.excusedPeers) this.#roundLength.onExcused(peer);
+    for (const peer of this.#core.excusedPeers) this.#rounds.onExcused(peer);
   }
 
   /** The only voter has no heartbeats to wait for, so its first round ends at once. The usual rules decide whether it claims a ballot. */

@@ -14,6 +14,7 @@ export interface TickerOptions {
 export class Ticker {
   readonly #options: TickerOptions;
   #timer: Timer | undefined;
+  #soonTimer: Timer | undefined;
   #longestStallMs = 0;
   #closed = false;
 
@@ -31,8 +32,21 @@ export class Ticker {
     this.#tickIn(random.between(0, 1) * intervalMs);
   }
 
+  /** Calls `run` with its delay at a random moment within one interval, unless an earlier call is still due. */
+  soon(run: (delayMs: number) => void): void {
+    const { clock, random, intervalMs } = this.#options;
+    if (this.#soonTimer !== undefined) return;
+    const waitMs = random.between(0, intervalMs);
+    const dueMs = clock.now() + waitMs;
+    this.#soonTimer = clock.timer(waitMs, () => {
+      this.#soonTimer = undefined;
+      run(clock.now() - dueMs);
+    });
+  }
+
   close(): void {
     this.#closed = true;
+    this.#soonTimer?.cancel();
     this.#timer?.cancel();
   }
 

@@ -51,13 +51,14 @@ const entriesToWire = ({ ballot, values }: { ballot: Ballot; values: readonly Ui
   values: values.map(bytesToWire),
 });
 
-const probeReplyToWire = ({ number, hearsLeader, report }: ProbeReply): ProbeReplyMessage => ({
+const probeReplyToWire = ({ number, hearsLeader, report, padding }: ProbeReply): ProbeReplyMessage => ({
   number,
   hearsLeader,
   slowIds: [...report.slow],
   promptIds: [...report.prompt],
   isStalling: report.cause !== 'network',
   isBusy: report.cause === 'load',
+  padding: bytesToWire(padding ?? new Uint8Array()),
 });
 
 function kindToWire(message: Message): WireKind {
@@ -182,12 +183,15 @@ const confirmedFromWire = ({ ballot, number, durableEnd }: ConfirmedMessage): Co
   ...(durableEnd !== undefined && { durableEnd: plausible('durable end', durableEnd) }),
 });
 
+const paddingFromWire = ({ padding }: { padding: Uint8Array }) => (padding.length > 0 ? { padding } : {});
+
 function probeReplyFromWire(message: ProbeReplyMessage): ProbeReply {
   const stallCause = message.isBusy ? 'load' : 'cpu';
   return {
     kind: 'probe-reply',
     number: plausible('number', message.number),
     hearsLeader: message.hearsLeader,
+    ...paddingFromWire(message),
     report: {
       slow: message.slowIds.map(replicaId),
       prompt: message.promptIds.map(replicaId),
@@ -225,7 +229,7 @@ function kindFromWire({ $case, value }: WireKind, header: Header): Message {
       };
     }
     case 'probe':
-      return { kind: 'probe', number: plausible('number', value.number) };
+      return { kind: 'probe', number: plausible('number', value.number), ...paddingFromWire(value) };
     case 'probeReply':
       return probeReplyFromWire(value);
     case 'prepare':

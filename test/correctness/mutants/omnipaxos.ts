@@ -339,8 +339,8 @@ export const omnipaxosMutants: readonly Mutant[] = [
     name: 'omni-silence-counted-without-request',
     rule: 'OmniPaxos: a peer is silent only while it owes a response',
     engine,
-    detectedBy: 'engines/omnipaxos/round-length',
-    edits: [{ file: 'engines/omnipaxos/round-length.js', find: 'if (!peer.hasResponded)', replace: '' }],
+    detectedBy: 'engines/omnipaxos/rounds',
+    edits: [{ file: 'engines/omnipaxos/judge/rounds.js', find: 'if (!peer.hasResponded)', replace: '' }],
   },
   {
     name: 'omni-held-entries-not-sent',
@@ -461,11 +461,11 @@ export const omnipaxosMutants: readonly Mutant[] = [
     name: 'late-denial-believed',
     rule: 'Slow members: a response from before the change of the leader says nothing about its successor',
     engine,
-    detectedBy: 'sim/timing/sick-member',
+    detectedBy: 'engines/omnipaxos/judge',
     edits: [
       {
-        file: 'engines/omnipaxos/probes.js',
-        find: ' || peer.link.answeredSentMs < this.#leaderChangedMs',
+        file: 'engines/omnipaxos/judge/judge.js',
+        find: ' || answeredSentMs < this.#term.ms',
         replace: '',
       },
     ],

@@ -30,6 +30,7 @@ const ids = fc.array(fc.integer({ min: 1, max: 2 ** 40 }).map(replicaId), { maxL
 const anyBallot = fc.option(ballot, { nil: undefined });
 /** Numbers of batches and of read requests count from a high value after a restart. */
 const batchNumber = fc.maxSafeNat();
+const padding = fc.uint8Array({ minLength: 1, maxLength: 20 }).map((bytes) => Buffer.from(bytes));
 const submittedBatch = (changes: Partial<Batch>): Uint8Array =>
   encodeBatch({ origin: header.from, incarnation: header.incarnation, number: 1, commands: [], ...changes });
 const values = fc.array(
@@ -66,12 +67,16 @@ const messages: Readonly<Record<Kind, fc.Arbitrary<Message>>> = {
       led: fc.boolean(),
     }),
   ),
-  probe: of('probe', { number: count }),
-  'probe-reply': of('probe-reply', {
-    number: count,
-    hearsLeader: fc.boolean(),
-    report: fc.record({ slow: ids, prompt: ids, cause: fc.constantFrom('load', 'cpu', 'network') }),
-  }),
+  probe: sometimesWith('padding', padding, of('probe', { number: count })),
+  'probe-reply': sometimesWith(
+    'padding',
+    padding,
+    of('probe-reply', {
+      number: count,
+      hearsLeader: fc.boolean(),
+      report: fc.record({ slow: ids, prompt: ids, cause: fc.constantFrom('load', 'cpu', 'network') }),
+    }),
+  ),
   prepare: of('prepare', state),
   promise: sometimesWith(
     'hasDroppedReports',

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { steadyProbes } from '../../../src/engines/omnipaxos/delays.js';
+import { steadyProbes } from '../../../src/engines/omnipaxos/judge/rules.js';
 import { seededRandom } from '../../../src/runtime/random.js';
 import type { CutMode } from '../../correctness/scenarios/link-faults.js';
 import { isExhaustive, seed } from '../../support/run-settings.js';

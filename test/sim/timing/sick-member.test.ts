@@ -7,6 +7,7 @@ import {
   countElections,
   cpuQuota,
   healthyCluster,
+  largePacketLoss,
   narrowLink,
   OpenLoopClients,
   othersThan,
@@ -125,28 +126,6 @@ async function throttleLeader(cluster: SimulatedCluster, durationMs: number): Pr
   return elections();
 }
 
-// These seeds give the order of messages that each title describes.
-describe('A sick leader that was replaced', () => {
-  for (const seed of [583567486, 583567491])
-    it(`keeps a slow successor, although it learns only afterwards that it was found slow (seed ${seed})`, async () => {
-      const cluster = await healthyCluster(3, seed);
-      expect(await throttleLeader(cluster, recoveryMs)).to.equal(1);
-      expect(await throttleLeader(cluster, 2 * recoveryMs)).to.equal(0);
-    });
-
-  it('does not depose its successor when a late response says that a peer hears no leader', async () => {
-    const cluster = await healthyCluster(3, 583567532);
-    const sick = cluster.proposer;
-    const clients = new OpenLoopClients(cluster, othersThan(cluster, sick));
-    await cluster.pass(1000);
-    const elections = countElections(cluster);
-    packetLoss.begin(cluster, sick);
-    await cluster.pass(3000);
-    clients.stop();
-    expect(elections()).to.equal(1);
-  });
-});
-
 // Each seed takes three minutes.
 for (const seed of seedsOfRun(1, 3))
   for (const voters of [3, 5]) {
@@ -179,6 +158,41 @@ for (const seed of seedsOfRun(1, 3))
             expect(p99Ms, 'p99').to.be.below(40);
             expect(elections(), 'elections').to.equal(role === 'leader' ? leaderElections : 0);
           });
+
+      for (const role of ['leader', 'follower'])
+        it(`does not lead, and costs the clients of the others nothing: a ${role} that ${largePacketLoss.name}`, async () => {
+          const cluster = await healthyCluster(voters, seed);
+          const follower = othersThan(cluster, cluster.proposer)[seed % (voters - 1)]!;
+          const sick = role === 'leader' ? cluster.proposer : follower;
+          const clients = new OpenLoopClients(
+            cluster,
+            othersThan(cluster, sick),
+            largePacketLoss.putBytesPerSecond,
+          );
+          await cluster.pass(1000);
+          const elections = countElections(cluster);
+          largePacketLoss.begin(cluster, sick);
+          await cluster.pass(2000);
+          const { failed, p99Ms } = await clients.measure(5000);
+          expect(elections(), 'elections').to.equal(role === 'leader' ? 1 : 0);
+          expect(failed, 'failed calls').to.equal(0);
+          expect(p99Ms, 'p99').to.be.below(40);
+        });
+
+      it(`does not succeed a dead leader: a follower that ${largePacketLoss.name}`, async () => {
+        const cluster = await healthyCluster(voters, seed);
+        const leader = cluster.proposer;
+        const sick = othersThan(cluster, leader)[seed % (voters - 1)]!;
+        const stop = putEvery(cluster, leader, 100, 4000);
+        largePacketLoss.begin(cluster, sick);
+        await cluster.pass(cluster.simulation.randomFor('kill').between(3000, 5000));
+        stop();
+        cluster.crash(leader);
+        const leaders = new Set<number | undefined>();
+        repeat(cluster, 10, () => leaders.add(cluster.replica(sick).engine.leader?.replica));
+        await cluster.pass(8000);
+        expect([...leaders]).not.to.include(sick);
+      });
 
       it('is named with the right cause while all timers are a little late: a follower that loses packets', async () => {
         const cluster = await healthyCluster(voters, seed);
@@ -270,6 +284,19 @@ for (const seed of seedsOfRun(1, 3))
           cluster.clock.timer(random.between(0, 100), () => throttle(cluster, id));
         expect(await electionsDuring(cluster, 20_000)).to.equal(0);
       });
+
+      for (const share of [0.01, 0.03, 0.1])
+        it(`if all links lose ${100 * share} % of their packets`, async () => {
+          const cluster = await healthyCluster(voters, seed);
+          const clients = new OpenLoopClients(cluster, othersThan(cluster, cluster.proposer).slice(0, 2));
+          for (const { host } of cluster.machines) cluster.simulation.network.losePackets(host, share);
+          // The first losses can look like a failed leader.
+          await cluster.pass(2000);
+          const elections = countElections(cluster);
+          await cluster.pass(20_000);
+          clients.stop();
+          expect(elections()).to.equal(0);
+        });
 
       it('if it has always been 80 ms away', async () => {
         const cluster = await healthyCluster(voters, seed, ({ simulation, machines }) =>

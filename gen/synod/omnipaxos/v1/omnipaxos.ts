@@ -110,7 +110,7 @@ export interface Heartbeat {
 /** Probe measures the round trip between two voters. */
 export interface Probe {
   number: number;
-  /** Tests how much the link can carry. The receiver ignores it. */
+  /** Tests how much the link can carry. Its content has no meaning. */
   padding: Buffer;
 }
 
@@ -118,7 +118,7 @@ export interface Probe {
 export interface ProbeReply {
   /** Number of the Probe. */
   number: number;
-  /** Whether the sender leads, or follows a live leader without recent delays. */
+  /** Whether the sender leads, or follows a live leader that has not fallen silent. */
   hearsLeader: boolean;
   /** Voters whose responses to the sender have been late for some seconds. */
   slowIds: number[];
@@ -128,6 +128,8 @@ export interface ProbeReply {
   isStalling: boolean;
   /** Whether the sender's own work explains that. */
   isBusy: boolean;
+  /** Responds to the padding of the Probe, and tests the other direction. */
+  padding: Buffer;
 }
 
 /**
@@ -993,7 +995,15 @@ export const Probe: MessageFns<Probe> = {
 };
 
 function createBaseProbeReply(): ProbeReply {
-  return { number: 0, hearsLeader: false, slowIds: [], promptIds: [], isStalling: false, isBusy: false };
+  return {
+    number: 0,
+    hearsLeader: false,
+    slowIds: [],
+    promptIds: [],
+    isStalling: false,
+    isBusy: false,
+    padding: Buffer.alloc(0),
+  };
 }
 
 export const ProbeReply: MessageFns<ProbeReply> = {
@@ -1023,6 +1033,9 @@ export const ProbeReply: MessageFns<ProbeReply> = {
     }
     if (message.isBusy !== false) {
       writer.uint32(48).bool(message.isBusy);
+    }
+    if (message.padding.length !== 0) {
+      writer.uint32(58).bytes(message.padding);
     }
     return writer;
   },
@@ -1106,6 +1119,14 @@ export const ProbeReply: MessageFns<ProbeReply> = {
             }
 
             message.isBusy = reader.bool();
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.padding = Buffer.from(reader.bytes());
             continue;
           }
         }

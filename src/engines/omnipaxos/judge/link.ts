@@ -1,0 +1,133 @@
+import type { Clock } from '../../../runtime/clock.js';
+import { History } from './history.js';
+import { limits, steadyProbes, timeouts, type Quality } from './rules.js';
+
+const maxOpenProbes = 128;
+/** The usual round trip is the shortest one among the last 256 to 512. */
+const usualProbes = 256;
+
+type Limit = keyof typeof limits;
+interface Trial {
+  readonly probes: number;
+  readonly limit: Limit;
+}
+
+/** What is known about one peer. Probes wait on its stream like any other message, so they suffer what real traffic does. */
+export class Link {
+  readonly history = new History();
+  /** Whether its heartbeats on this connection have said so. */
+  answersProbes = false;
+  /** Whether its latest heartbeat or response has said so. */
+  hearsLeader = false;
+  /** Whether entries have arrived in this period. */
+  hasCarriedEntries = false;
+  /** When the latest probe that has a response was sent. */
+  answeredSentMs = -Infinity;
+  /** A trial that fails is `none` again. */
+  trial: 'none' | 'running' | 'passed' = 'none';
+  /** With the numbers of the padded probe, and of the probe whose response must come next. */
+  #series: Trial & { readonly first: number; next: number } = { probes: 0, limit: 'late', first: 0, next: 0 };
+  /** The probes without a response, the oldest first. */
+  #open: { readonly number: number; readonly sentMs: number }[] = [];
+  #lastNumber = 0;
+  #shortestMs = { earlier: Infinity, recent: Infinity, recentCount: 0 };
+  #promptInARow = steadyProbes;
+  /** When the last two stalls ended, and whether the link has been steady since. */
+  #stalls = { earlierMs: -Infinity, lastMs: -Infinity, isOver: true };
+
+  constructor(
+    private readonly clock: Pick<Clock, 'now'>,
+    private readonly timeoutMs: number,
+  ) {}
+
+  get isSteady(): boolean {
+    return this.#promptInARow >= steadyProbes && !this.#isOverdue('late');
+  }
+
+  get quality(): Quality {
+    const { earlierMs, isOver } = this.#stalls;
+    if (this.clock.now() - earlierMs < timeouts.memory * this.timeoutMs) return 'lossy';
+    if (!isOver || this.isSilent) return 'stalled';
+    return this.isSteady ? 'steady' : 'unsteady';
+  }
+
+  get isSilent(): boolean {
+    return this.#isOverdue('stall');
+  }
+
+  /** Infinite before the first response. */
+  limitMs(limit: Limit): number {
+    const usualMs = Math.min(this.#shortestMs.earlier, this.#shortestMs.recent);
+    return limits[limit].roundTrips * usualMs + limits[limit].timeouts * this.timeoutMs;
+  }
+
+  /** The next probe must be the padded one. */
+  beginTrial(trial: Trial): void {
+    this.trial = 'running';
+    this.#series = { ...trial, first: this.#lastNumber + 1, next: this.#lastNumber + 1 };
+  }
+
+  /** Returns the number of the probe. */
+  onSent(): number {
+    this.#lastNumber += 1;
+    // The oldest ones stay, because the next response is for them. A response to the newest shows that they were lost.
+    if (this.#open.length === maxOpenProbes) this.#open.pop();
+    this.#open.push({ number: this.#lastNumber, sentMs: this.clock.now() });
+    return this.#lastNumber;
+  }
+
+  onResponse(number: number): void {
+    const probe = this.#open.find((each) => each.number === number);
+    this.#open = this.#open.filter((each) => each.number > number);
+    if (probe === undefined) return;
+    const roundTripMs = this.clock.now() - probe.sentMs;
+    this.answeredSentMs = probe.sentMs;
+    this.#advanceTrial(number, roundTripMs);
+    if (number === this.#series.first) return;
+    this.history.record(roundTripMs > this.limitMs('late'));
+    this.#endWait(probe.sentMs);
+    const shortest = this.#shortestMs;
+    shortest.recent = Math.min(shortest.recent, roundTripMs);
+    shortest.recentCount += 1;
+    if (shortest.recentCount === usualProbes)
+      this.#shortestMs = { earlier: shortest.recent, recent: Infinity, recentCount: 0 };
+  }
+
+  onDisconnected(): void {
+    if (this.#open[0] !== undefined) this.#endWait(this.#open[0].sentMs);
+    this.#open = [];
+    this.trial = 'none';
+    this.answersProbes = false;
+    this.hearsLeader = false;
+  }
+
+  endPeriod(): void {
+    // A response that is overdue while entries arrive waits behind a growing queue of them.
+    if (this.hasCarriedEntries && this.isSilent) this.history.record(true);
+    this.hasCarriedEntries = false;
+    this.history.endPeriod(this.#isOverdue('late'));
+  }
+
+  #isOverdue(limit: Limit): boolean {
+    return this.#open[0] !== undefined && this.clock.now() - this.#open[0].sentMs > this.limitMs(limit);
+  }
+
+  #advanceTrial(number: number, roundTripMs: number): void {
+    const series = this.#series;
+    if (this.trial !== 'running' || number < series.first) return;
+    const limitMs = this.limitMs(number === series.first ? 'burst' : series.limit);
+    if (number !== series.next || roundTripMs > limitMs) this.trial = 'none';
+    else if (number === series.first + series.probes) this.trial = 'passed';
+    series.next += 1;
+  }
+
+  /** All probes that waited at the same time count as one stall. */
+  #endWait(sentMs: number): void {
+    const nowMs = this.clock.now();
+    const { lastMs } = this.#stalls;
+    this.#promptInARow = nowMs - sentMs > this.limitMs('late') ? 0 : this.#promptInARow + 1;
+    if (this.#promptInARow >= steadyProbes) this.#stalls.isOver = true;
+    if (nowMs - sentMs > this.limitMs('stall') && sentMs >= lastMs)
+      this.#stalls = { earlierMs: lastMs, lastMs: nowMs, isOver: false };
+  }
+}
