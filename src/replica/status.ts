@@ -1,4 +1,5 @@
 import type { KeyValueStateMachine } from '../state/machine.js';
+import { hasAlarm } from '../state/quotas/quota.js';
 import type { Incarnation, ReplicaId, Slot } from '../replicated-log/ids.js';
 import {
   isSettled,
@@ -103,6 +104,8 @@ export interface ReplicaStatus {
   readonly stateVersion: number;
   /** Whether the replica keeps the cluster from raising the state version. */
   readonly holdsStateVersion?: boolean | undefined;
+  /** Whether the quota or a client has raised the alarm NOSPACE. */
+  readonly hasSpaceAlarm?: boolean | undefined;
   readonly peers: readonly PeerStatus[];
   /** Undefined for an engine whose view service names the servers. */
   readonly voters: VotersStatus | undefined;
@@ -174,6 +177,7 @@ export function replicaStatus(sources: StatusSources): ReplicaStatus {
     keyCount: state.store.size,
     stateVersion: state.stateVersion,
     holdsStateVersion: sources.holdsStateVersion,
+    hasSpaceAlarm: state.limits !== undefined && hasAlarm(state.limits),
     peers: registry.members.map(({ id, address }) => peerStatus(sources, id, address)),
     voters: votersStatus(state.membership),
     refusals: registry.refusals,

@@ -71,6 +71,7 @@ export const statusToWire = (
     keyCount: status.keyCount,
     stateVersion: status.stateVersion,
     holdsStateVersion: status.holdsStateVersion,
+    hasSpaceAlarm: status.hasSpaceAlarm,
     peers: status.peers.map(peerToWire),
     instances: [...log.open],
     refusals: {

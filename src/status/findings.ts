@@ -105,7 +105,7 @@ const diverged: Check = (members) => {
   return { state: 'diverged', detail: `${fact} ${advice}` };
 };
 
-const down: Check = (members, all) => {
+export const down: Check = (members, all) => {
   const found = members.filter((member) => !isRunning(member, all));
   const [first] = found;
   if (first === undefined) return undefined;
@@ -157,7 +157,7 @@ export const diskHangs: Check = (members) => {
 };
 
 /** Nothing shows that a catch-up will end once it has taken more than a few seconds. */
-const behind: Check = (members) => {
+export const behind: Check = (members) => {
   const found = members.find(({ behindMs }) => behindMs > 0);
   if (found === undefined) return undefined;
   const { id, behindMs, report } = found;

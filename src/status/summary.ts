@@ -1,5 +1,7 @@
 import {
+  behind,
   diskHangs,
+  down,
   isClosedToClients,
   isInMemory,
   isRunning,
@@ -31,6 +33,7 @@ type Outage =
   | 'no-majority'
   | 'partitioned'
   | 'read-only'
+  | 'no-space'
   | 'electing'
   | 'no-primary';
 
@@ -133,6 +136,10 @@ function outageOf(members: readonly MemberState[]): Summary | undefined {
       `${fact} Restore the network; the cluster then recovers automatically.`,
     );
   }
+  // An election cannot end while its majority needs a voter that does not catch up.
+  const lag = behind(running, members);
+  if (lag !== undefined && running.filter(({ behindMs }) => behindMs === 0).length < majority)
+    return outage(lag.state, count, `${lag.detail} ${down(voters, members)?.detail ?? ''}`.trim());
   if (voters.some(({ report }) => report?.trouble.startsWith('no leader'))) {
     return outage(
       'electing',
@@ -170,12 +177,15 @@ function lostMajority(
 const serves = (member: MemberState): boolean =>
   member.report?.serving === true && !hasFullDisk(member) && !isBehind(member);
 
-/** A replica that lacks a leader or a majority, or that only rejects its clients, can still vote; one with any other trouble may not. */
+/**
+ * A replica that lacks a majority, or that only rejects its clients, can still vote; one with any other trouble may not. That includes one
+ * without a leader while others serve, because it may be unable to receive the log.
+ */
 const canVote = ({ report }: MemberState): boolean =>
   report !== undefined &&
   !hasFullDisk({ report }) &&
   (isUntroubled(report) ||
-    /^no (leader|contact)|^the backup directory|^the audit trail|^closed to clients|^an access file|^client certificates protect|^this group waits|^no linearizable read/.test(
+    /^no contact|^the backup directory|^the audit trail|^closed to clients|^an access file|^client certificates protect|^this group waits|^no linearizable read/.test(
       report.trouble,
     ));
 
@@ -198,7 +208,11 @@ function summarizeService(members: readonly MemberState[], newest: ReachableStat
   const reports = members.flatMap(({ report }) => report ?? []);
   const upgrade = upgradeText(reports);
   const condition = worstFinding(members) ?? withoutFinding(members, newest);
-  const { state, detail } = withNextStep(condition, moveFinding(reports), upgrade);
+  const { state, detail } = withNextStep(
+    newest.hasSpaceAlarm ? withSpaceAlarm(condition) : condition,
+    moveFinding(reports),
+    upgrade,
+  );
   const isClosed = reports.some((report) => report.serving && isClosedToClients(report));
   const activity = isClosed ? 'running, closed to clients' : 'serving';
   const isUnknown = voters.some(
@@ -207,7 +221,7 @@ function summarizeService(members: readonly MemberState[], newest: ReachableStat
   const replicas = voters.length === 1 ? 'replica' : 'replicas';
   return {
     state,
-    severity: harmlessStates.includes(state) ? 'ok' : 'warning',
+    severity: severityOf(state),
     headline: `${isUnknown ? 'At least ' : ''}${serving} of ${voters.length} ${replicas} ${serving === 1 ? 'is' : 'are'} ${activity}.`,
     tolerance: isUnknown ? '' : toleranceText(tolerated, voters.length < 3),
     detail,
@@ -216,6 +230,19 @@ function summarizeService(members: readonly MemberState[], newest: ReachableStat
     voters: voters.length,
     mayFail: tolerated,
   };
+}
+
+function severityOf(state: Summary['state']): Summary['severity'] {
+  if (state === 'no-space') return 'critical';
+  return harmlessStates.includes(state) ? 'ok' : 'warning';
+}
+
+/** Raising the quota takes a restart of each replica, so the tolerance and the other problems remain in the summary. */
+function withSpaceAlarm({ detail }: Condition): Condition {
+  const fact = 'The alarm NOSPACE is active, so puts, new leases and locks fail.';
+  const advice =
+    'Delete keys and compact, or raise `--quota-backend-bytes` on all replicas. If the alarm stays, disarm it with etcdctl.';
+  return { state: 'no-space', detail: `${fact} ${advice} ${detail}`.trim() };
 }
 
 function withoutFinding(members: readonly MemberState[], { voters }: ReachableStatus): Condition {

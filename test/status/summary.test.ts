@@ -186,6 +186,28 @@ const cases: [name: string, answers: ReachableStatus[], start: string][] = [
     'warning: A leader election is in progress.',
   ],
   [
+    'an election that needs a voter that is stuck',
+    cluster({
+      down: [2],
+      all: { serving: false, trouble: 'no leader that can commit' },
+      each: {
+        3: {
+          peers: [
+            peerReport(1, { behindMs: 42_000 }),
+            peerReport(2, { inContact: false, lastHeardMsAgo: 9000 }),
+            peerReport(3),
+          ],
+        },
+      },
+    }),
+    'critical: The cluster is unavailable. Replica 1 has been behind the others for 42 s',
+  ],
+  [
+    'a voter that cannot follow the leader of the others',
+    cluster({ each: { 3: { serving: false, trouble: 'no leader that can commit' } } }),
+    'warning: 2 of 3 replicas are serving. The cluster cannot tolerate another failure. Replica 3: no leader',
+  ],
+  [
     'a full disk',
     cluster({ each: { 2: full } }),
     'warning: 2 of 3 replicas are serving. The cluster cannot tolerate another failure. Replica 2 has a full disk',

@@ -39,6 +39,26 @@ describe('synod status', () => {
     expect(discovered.map(({ endpoint }) => endpoint)).to.deep.equal(cluster.endpoints.slice(1));
   });
 
+  it('fails during the alarm NOSPACE, and still says how many replicas may stop', async () => {
+    const setAlarm = async (action: string) => {
+      const body = JSON.stringify({ action, alarm: 'NOSPACE', memberID: '1' });
+      const url = `http://${cluster.endpoints[0]}/v3/maintenance/alarm`;
+      expect(await (await fetch(url, { method: 'POST', body })).text()).to.include('NOSPACE');
+    };
+    await setAlarm('ACTIVATE');
+    try {
+      const { exitCode, stdout } = await until('all serve', hangLimitMs, async () => {
+        const result = await status([]);
+        return result.stdout.includes('can tolerate one failure') ? result : undefined;
+      });
+      expect(stdout).to.include('NOSPACE').and.not.include('No action');
+      expect(exitCode).to.equal(exitCodes.unreachable);
+    } finally {
+      await setAlarm('DEACTIVATE');
+    }
+    await healthy();
+  });
+
   it('shortens long addresses to fit 80 columns', () => {
     const [, row] = overviewLines([
       replicaReport(1, { endpoint: `synod-0.${'domain.'.repeat(9)}local:7101` }),

@@ -134,7 +134,14 @@ export interface GetStatusResponse {
    * Whether the replica runs with --hold-state-version. Absent in version 0.7.0 and
    * earlier.
    */
-  holdsStateVersion?: boolean | undefined;
+  holdsStateVersion?:
+    | boolean
+    | undefined;
+  /**
+   * Whether the quota or a client has raised the alarm NOSPACE. Absent in version 0.7.0
+   * and earlier.
+   */
+  hasSpaceAlarm?: boolean | undefined;
 }
 
 /** Move is the state of a move from or to etcd. */
@@ -469,6 +476,7 @@ function createBaseGetStatusResponse(): GetStatusResponse {
     move: undefined,
     accessHash: undefined,
     holdsStateVersion: undefined,
+    hasSpaceAlarm: undefined,
   };
 }
 
@@ -578,6 +586,9 @@ export const GetStatusResponse: MessageFns<GetStatusResponse> = {
     }
     if (message.holdsStateVersion !== undefined) {
       writer.uint32(304).bool(message.holdsStateVersion);
+    }
+    if (message.hasSpaceAlarm !== undefined) {
+      writer.uint32(312).bool(message.hasSpaceAlarm);
     }
     return writer;
   },
@@ -873,6 +884,14 @@ export const GetStatusResponse: MessageFns<GetStatusResponse> = {
             }
 
             message.holdsStateVersion = reader.bool();
+            continue;
+          }
+          case 39: {
+            if (tag !== 312) {
+              break;
+            }
+
+            message.hasSpaceAlarm = reader.bool();
             continue;
           }
         }
