@@ -15,7 +15,7 @@ import { TestProcess } from '../../support/process.js';
 
 const copied =
   'Makefile synod LICENSE buf.yaml package.json package-lock.json tsconfig.json tsconfig.build.json';
-const copiedFolders = 'scripts release src gen proto docs/reference';
+const copiedFolders = 'scripts release clients src gen proto docs/reference';
 
 // Each test continues with the checkout of the one before, because a clean build takes seconds.
 describe('the build of a checkout', () => {

@@ -5,7 +5,7 @@ clone=$PWD
 ip link set lo up
 mount --bind "$SANDBOX" "$SANDBOX"
 mkdir -p "$SANDBOX"/{clone/{build,node_modules},etc,tmp}
-ln -s "$clone"/{Makefile,scripts,synod,*.json,.npmrc,.mocharc.json,src,gen,test,bench,proto,deploy,release,examples} "$SANDBOX/clone"
+ln -s "$clone"/{Makefile,scripts,synod,*.json,.npmrc,.mocharc.json,src,gen,test,bench,proto,deploy,release,examples,clients} "$SANDBOX/clone"
 ln -s "$clone"/build/{.built,.tests-built,bin,go,package,src,gen,test,bench,*.binpb} "$SANDBOX/clone/build"
 ln -s "$clone"/node_modules/{*,.bin,.package-lock.json} "$SANDBOX/clone/node_modules"
 for name in alternatives ld.so.cache; do [ ! -e /etc/$name ] || cp -R /etc/$name "$SANDBOX/etc"; done
