@@ -63,6 +63,7 @@ func TestRules(t *testing.T) {
 		expired     = refuse(codes.FailedPrecondition, "REQUEST_EXPIRED")
 		inFuture    = refuse(codes.FailedPrecondition, "START_IN_FUTURE")
 		internal    = fail(status.Error(codes.Internal, "reset"))
+		calmed      = fail(status.Error(codes.ResourceExhausted, "stream terminated by RST_STREAM with error code: ENHANCE_YOUR_CALM"))
 		tooLong     = reply(&pb.PutResponse{PrevKv: &mvccpb.KeyValue{Value: make([]byte, 2000)}})
 	)
 	for _, rule := range []struct {
@@ -87,6 +88,8 @@ func TestRules(t *testing.T) {
 		{name: "a deadline adds no doubt", call: put, script: steps{askToWait("999000")}, attempts: "K", err: context.DeadlineExceeded},
 		{name: "a slow write ends", call: put, script: slices.Repeat(steps{after(7*time.Second, succeed)}, 9), attempts: "KKK"},
 		{name: "a quota is final", call: put, script: steps{refuse(codes.ResourceExhausted, "QUOTA_EXCEEDED")}, attempts: "K", code: codes.ResourceExhausted},
+		{name: "etcd's overload is a refusal", call: put, script: steps{fail(rpctypes.ErrGRPCRequestTooManyRequests)}, attempts: "K", err: rpctypes.ErrTooManyRequests},
+		{name: "a reset by a proxy leaves doubt", call: put, script: steps{calmed}, attempts: "K", isUnknown: true},
 		{name: "a dropped response is final", call: put, script: steps{refuse(codes.FailedPrecondition, "RESPONSE_LOST")}, attempts: "K", isUnknown: true},
 		{name: "a response that is too long leaves doubt", call: put, script: steps{tooLong}, attempts: "K", isUnknown: true},
 		{name: "a request that is too long leaves none", call: do(clientv3.OpPut("key", strings.Repeat("v", 3<<20))), attempts: "*", code: codes.ResourceExhausted},

@@ -3,6 +3,7 @@ package synod
 import (
 	"context"
 	"errors"
+	"strings"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
@@ -66,16 +67,16 @@ func provesRefusal(err error) bool {
 		return false
 	}
 	switch rpctypes.Error(err) {
-	case rpctypes.ErrNoLeader, rpctypes.ErrInvalidAuthToken:
+	case rpctypes.ErrNoLeader, rpctypes.ErrInvalidAuthToken, rpctypes.ErrTooManyRequests:
 		return true
-	case rpctypes.ErrNoSpace:
-		// etcd executes the write that crosses its quota, and then reports this error.
-		return reason != ""
 	}
 	switch status.Code(err) {
 	case codes.InvalidArgument, codes.NotFound, codes.AlreadyExists, codes.PermissionDenied, codes.FailedPrecondition,
-		codes.OutOfRange, codes.Unimplemented, codes.Unauthenticated, codes.ResourceExhausted:
+		codes.OutOfRange, codes.Unimplemented, codes.Unauthenticated:
 		return true
+	case codes.ResourceExhausted:
+		// Both etcd's quota and a stream that a proxy resets can yield this code after the write was executed.
+		return reason != "" || strings.Contains(status.Convert(err).Message(), "larger than max")
 	}
 	return false
 }

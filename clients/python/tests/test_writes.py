@@ -138,8 +138,9 @@ def test_a_timeout_says_whether_the_write_can_have_executed(stage: Stage) -> Non
 
 def test_a_refusal_has_its_reason(stage: Stage) -> None:
     quota = Fail(StatusCode.RESOURCE_EXHAUSTED, "etcdserver: mvcc: database space exceeded", "QUOTA_EXCEEDED")
-    clerk = stage.clerk(stage.server({ONCE_PUT: [quota, DENIED, ENDED_TOKEN]}), token="secret")
-    for reason in ["QUOTA_EXCEEDED", "ACCESS_DENIED", "INVALID_CREDENTIALS"]:
+    memory = Fail(StatusCode.RESOURCE_EXHAUSTED, "the request covers more than 9 keys", "BAD_REQUEST")
+    clerk = stage.clerk(stage.server({ONCE_PUT: [quota, memory, DENIED, ENDED_TOKEN]}), token="secret")
+    for reason in ["QUOTA_EXCEEDED", "BAD_REQUEST", "ACCESS_DENIED", "INVALID_CREDENTIALS"]:
         with pytest.raises(RefusedError) as raised:
             clerk.put("k", "v")
         assert raised.value.reason == reason

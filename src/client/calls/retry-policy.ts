@@ -72,11 +72,12 @@ export const isResponseTooLarge = (error: unknown): boolean =>
   error instanceof Error && error.message.startsWith('Received message larger than max');
 
 /**
- * Whether the request may have run despite a final error: it took etcd over its quota, a proxy has failed, the response was too large,
- * or the stream was reset with ENHANCE_YOUR_CALM.
+ * Whether the request may have run despite a final error: it took etcd over its quota, a proxy has failed, the response was too large
+ * or is gone, or the stream was reset with ENHANCE_YOUR_CALM.
  */
 export const canFollowExecution = (error: CallError): boolean =>
   (error.code === 'UNKNOWN' && (error.reason === 'QUOTA_EXCEEDED' || error.reason === 'UNKNOWN')) ||
+  error.reason === 'RESPONSE_LOST' ||
   isResponseTooLarge(error) ||
   error.message.startsWith('Bandwidth exhausted');
 

@@ -9,6 +9,7 @@ import { RetryLoop } from '../../../src/client/calls/retry-loop.js';
 import { RoundRobinSelector } from '../../../src/client/endpoints/round-robin-selector.js';
 import { StoreClient } from '../../../src/client/store/client.js';
 import type { StoreConnection } from '../../../src/client/store/requests.js';
+import { responseLost } from '../../../src/replica/requests/call-errors.js';
 import { CallError, type CallCode } from '../../../src/rpc/call-error.js';
 import { Cancellation } from '../../../src/runtime/cancellation.js';
 import { seededRandom } from '../../../src/runtime/random.js';
@@ -104,6 +105,11 @@ describe('a clerk whose endpoint can be etcd or Synod', () => {
       failure('UNKNOWN', 'Received HTTP status code 500'),
       'synod',
     );
+    expect((await rejection(finish(client.transact(write)), ClerkError)).outcome).to.equal('unknown');
+  });
+
+  it('leaves the outcome open if the store has dropped the response to the only attempt', async () => {
+    const { client, finish } = behindProxy('synod', responseLost(), 'synod');
     expect((await rejection(finish(client.transact(write)), ClerkError)).outcome).to.equal('unknown');
   });
 

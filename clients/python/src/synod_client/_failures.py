@@ -88,7 +88,7 @@ def _judge(code: grpc.StatusCode, text: str, reason: str, names_wait: bool) -> t
         if names_wait or reason == "QUEUE_FULL":
             return Remedy.WAIT, reason != "QUEUE_FULL"
         # etcd, whose error has no reason, can apply the write that exceeds its quota.
-        return Remedy.NONE, reason not in ("QUOTA_EXCEEDED", "REQUEST_TOO_LARGE")
+        return Remedy.NONE, reason == code.name
     if code in _REFUSING_CODES:
         return Remedy.NONE, False
     return Remedy.OTHER_MEMBER, True
