@@ -2,6 +2,7 @@ package synod
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"math/rand/v2"
 	"sync"
@@ -119,16 +120,36 @@ func (p *pool) update(l *link, state balancer.SubConnState) {
 		l.err = state.ConnectionError
 	case connectivity.Ready:
 		l.member, l.err = newMember(l.subConn), nil
-		// gRPC releases the producer at the next change of state.
-		health, _ := l.subConn.GetOrBuildProducer(healthProducer{})
-		go p.monitor(l, l.member, health.(grpc_health_v1.HealthClient))
+		go p.monitor(l, l.member)
 	}
 	p.publish()
 }
 
+// anyServes reports whether a member says within one tick that it serves.
+func (p *pool) anyServes(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, tick)
+	defer cancel()
+	var serves atomic.Bool
+	var probes sync.WaitGroup
+	p.mu.Lock()
+	for _, l := range p.links.All() {
+		if m := l.member; m != nil {
+			probes.Go(func() {
+				if m.probe(ctx) == grpc_health_v1.HealthCheckResponse_SERVING {
+					serves.Store(true)
+					cancel()
+				}
+			})
+		}
+	}
+	p.mu.Unlock()
+	probes.Wait()
+	return serves.Load()
+}
+
 // monitor replaces a link if its member falls silent, and then cancels the attempts that wait for it.
-func (p *pool) monitor(l *link, m *member, health grpc_health_v1.HealthClient) {
-	if !m.awaitSilence(health) {
+func (p *pool) monitor(l *link, m *member) {
+	if !m.awaitSilence(p.anyServes) {
 		return
 	}
 	p.mu.Lock()

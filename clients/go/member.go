@@ -23,6 +23,7 @@ const (
 // A member is one established connection to an endpoint.
 type member struct {
 	subConn balancer.SubConn
+	health  grpc_health_v1.HealthClient
 	// responsive ends when the member is found silent. inUse ends then too, or when the connection takes no new calls.
 	responsive, inUse  context.Context
 	markSilent, retire context.CancelFunc
@@ -34,7 +35,9 @@ type member struct {
 }
 
 func newMember(subConn balancer.SubConn) *member {
-	m := &member{subConn: subConn}
+	// gRPC releases the producer at the next change of state.
+	health, _ := subConn.GetOrBuildProducer(healthProducer{})
+	m := &member{subConn: subConn, health: health.(grpc_health_v1.HealthClient)}
 	m.responsive, m.markSilent = context.WithCancel(context.Background())
 	m.inUse, m.retire = context.WithCancel(m.responsive)
 	m.failedAt.Store(&time.Time{})
@@ -44,8 +47,17 @@ func newMember(subConn balancer.SubConn) *member {
 func (m *member) noteResponse() { m.responded.Store(true) }
 func (m *member) avoid()        { m.failedAt.Store(new(time.Now())) }
 
+// probe returns UNKNOWN after an error.
+func (m *member) probe(ctx context.Context) grpc_health_v1.HealthCheckResponse_ServingStatus {
+	response, _ := m.health.Check(ctx, &grpc_health_v1.HealthCheckRequest{})
+	return response.GetStatus()
+}
+
 // awaitSilence returns true when the member has fallen silent, and false when it is no longer in use.
-func (m *member) awaitSilence(health grpc_health_v1.HealthClient) bool {
+//
+// A member that is cut off, or whose disk hangs, still responds, but its watches get no events. It counts as silent only
+// while another one serves, because a watch that resumes can find its revision compacted.
+func (m *member) awaitSilence(anyServes func(context.Context) bool) bool {
 	ticker := time.NewTicker(tick)
 	defer ticker.Stop()
 	var isProbing atomic.Bool
@@ -64,8 +76,9 @@ func (m *member) awaitSilence(health grpc_health_v1.HealthClient) bool {
 		if !isProbing.Swap(true) {
 			go func() {
 				// An error is a sign of life too, for instance that of a proxy which does not know the method.
-				_, _ = health.Check(m.inUse, &grpc_health_v1.HealthCheckRequest{})
-				m.noteResponse()
+				if m.probe(m.inUse) != grpc_health_v1.HealthCheckResponse_NOT_SERVING || !anyServes(m.inUse) {
+					m.noteResponse()
+				}
 				isProbing.Store(false)
 			}()
 		}

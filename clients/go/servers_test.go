@@ -18,6 +18,7 @@ import (
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 	"google.golang.org/grpc/test/bufconn"
@@ -98,6 +99,8 @@ type cluster struct {
 	// endedToken is refused when a watch is created.
 	endedToken string
 	probes     int
+	// health has the responses to probes. Other servers do not know the method.
+	health map[*server]grpc_health_v1.HealthCheckResponse_ServingStatus
 }
 
 type server struct {
@@ -211,6 +214,9 @@ func (c *cluster) record(seen request) step {
 	switch seen.path {
 	case "/grpc.health.v1.Health/Check":
 		c.probes++
+		if health, ok := c.health[seen.server]; ok {
+			return reply(&grpc_health_v1.HealthCheckResponse{Status: health})
+		}
 		return unknownPath
 	case pb.Auth_Authenticate_FullMethodName:
 		c.logins++

@@ -12,6 +12,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 	synod "synod.invalid/synod.git/clients/go"
 )
@@ -120,6 +121,26 @@ func TestHungMember(t *testing.T) {
 			promptly(t, func() { equal(t, "renewed", <-renewals != nil, true) })
 		})
 	}
+}
+
+func TestCutOffMember(t *testing.T) {
+	inVirtualTime(t, "it keeps its watch until another member serves", func(t *testing.T, c *cluster) {
+		c.health = map[*server]grpc_health_v1.HealthCheckResponse_ServingStatus{}
+		for _, s := range c.servers {
+			c.health[s] = grpc_health_v1.HealthCheckResponse_NOT_SERVING
+		}
+		stream := openWatch(t, c.connectAll())
+		time.Sleep(time.Minute)
+		check(t, stream.Context().Err())
+		other := c.servers[(slices.Index(c.servers, c.seen()[0].server)+1)%len(c.servers)]
+		c.mu.Lock()
+		c.health[other] = grpc_health_v1.HealthCheckResponse_SERVING
+		c.mu.Unlock()
+		promptly(t, func() {
+			_, err := stream.Recv()
+			equal(t, "the code", status.Code(err), codes.Unavailable)
+		})
+	})
 }
 
 func TestQuietMember(t *testing.T) {
