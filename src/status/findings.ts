@@ -168,6 +168,13 @@ export const behind: Check = (members) => {
   return { state: 'behind', detail: `${fact} ${advice}` };
 };
 
+/** A member whose link drops long packets finds healthy peers unreachable, so that must not hide its own lag. */
+const oneWayAndLag: Check = (members, all) => {
+  const finding = oneWay(members, all);
+  const lag = behind(members, all);
+  return finding && lag ? { ...finding, detail: `${lag.detail} ${finding.detail}` } : finding;
+};
+
 /** Such a replica may look as if it were catching up, but it can fall further behind for as long as the load lasts. */
 export const slowReads: Check = (members) => {
   const report = members.find(hasSlowReads)?.report;
@@ -246,7 +253,7 @@ export function worstFinding(all: readonly MemberState[]): Finding | undefined {
     const members = all.filter((member) => member.isVoter === isVoter);
     for (const check of [
       diverged,
-      oneWay,
+      oneWayAndLag,
       down,
       unreachable,
       diskHangs,

@@ -203,6 +203,18 @@ const cases: [name: string, answers: ReachableStatus[], start: string][] = [
     'critical: The cluster is unavailable. Replica 1 has been behind the others for 42 s',
   ],
   [
+    'a voter that is stuck, and blames the leader for its failed calls',
+    cluster({
+      each: {
+        1: {
+          peers: [peerReport(1), peerReport(2), peerReport(3, { unreachableReason: 'host:7203 (closed)' })],
+        },
+        3: { peers: [peerReport(1, { behindMs: 8000 }), peerReport(2), peerReport(3)] },
+      },
+    }),
+    'warning: 2 of 3 replicas are serving. The cluster cannot tolerate another failure. Replica 1 has been behind the others for 8 s',
+  ],
+  [
     'a voter that cannot follow the leader of the others',
     cluster({ each: { 3: { serving: false, trouble: 'no leader that can commit' } } }),
     'warning: 2 of 3 replicas are serving. The cluster cannot tolerate another failure. Replica 3: no leader',
