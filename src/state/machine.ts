@@ -34,7 +34,7 @@ import { setVersion } from './parts/version.js';
 import { inheritedLimits, usedBytes, type ClusterLimits } from './quotas/quota.js';
 import type { PrefixUse, QuotaMeter } from './quotas/meter.js';
 import type { QuotaTable } from './quotas/table.js';
-import { allTime } from './sessions/forgotten-starts.js';
+import { undatedLoss } from './sessions/forgotten-starts.js';
 import type { RecentRequests } from './sessions/recent-requests.js';
 import { Sessions } from './sessions/sessions.js';
 import { configureStore } from './shards/commands.js';
@@ -345,7 +345,7 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     this.#state.sessions = new Sessions(this.#options.sessionParameters);
     setVersion(this.#state, latestVersion);
     // The files of other groups, an archive and etcd's snapshots have writes without their ids.
-    this.#state.requests.kept.addForgotten([allTime]);
+    this.#state.requests.kept.addForgotten([undatedLoss]);
     this.#state.membership = foundersOf(this.#options, nextId);
     const { sharding, layout, changeover, freeze, relays, ...administration } = this.#state.administration;
     if (sharding ?? layout ?? changeover ?? freeze ?? relays) this.#state.administration = administration;

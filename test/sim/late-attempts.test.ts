@@ -150,6 +150,22 @@ describe('a late attempt', () => {
     expect(await world.valueOf('t/a/k')).to.equal('xxxxx');
   });
 
+  it('does not run after a move to a group that has had no such call since its upgrade', async () => {
+    const world = new World('omnipaxos', 17);
+    const { groups } = world;
+    await groups.start(groups.root);
+    await world.upgrade(await world.join());
+    await world.upgrade(groups.root);
+    await groups.control.pass(2 * limits.aheadMs);
+    const forgotten = world.name('forgotten');
+    expect(await world.append('t/a/k', forgotten)).to.equal('ok');
+    await world.fill('other', 60);
+    await world.moveTo(2);
+    expect(await world.append('t/a/k', forgotten)).to.equal('REQUEST_EXPIRED');
+    expect(await world.append('t/a/k', world.name('new'))).to.equal('ok');
+    expect(await world.valueOf('t/a/k')).to.equal('xx');
+  });
+
   it('does not run in a restored cluster, which soon takes new calls', async () => {
     const world = new World();
     const { groups } = world;

@@ -31,8 +31,8 @@ export class RequestAges {
   #oldThrough = 0;
   /** No command is proposed before this time. */
   #pausedUntilMs = 0;
-  /** When this replica first saw that ids are lost. The cluster that had them executed nothing afterwards that this state contains. */
-  #lossSeenAtMs: number | undefined;
+  /** When this replica first saw the latest loss of ids. The cluster that had them executed nothing afterwards that this state contains. */
+  #loss: { readonly name: symbol; readonly seenAtMs: number } | undefined;
   #dating: Promise<unknown> | undefined;
 
   constructor(private readonly options: RequestAgesOptions) {
@@ -51,10 +51,10 @@ export class RequestAges {
     // Once such a call was forgotten, the calls that really begin at its start would be refused.
     if (aheadMs > limits.aheadMs) throw startInFuture(aheadMs);
     this.#noteLoss();
-    if (this.#lossSeenAtMs === undefined) return undefined;
+    if (this.#loss === undefined) return undefined;
     const lostThroughMs = Math.max(
       0,
-      Math.ceil(unixTimeMs() - this.#ageOf(this.#lossSeenAtMs) + limits.aheadMs),
+      Math.ceil(unixTimeMs() - this.#ageOf(this.#loss.seenAtMs) + limits.aheadMs),
     );
     return (this.#dating ??= this.#propose(lostThroughMs).finally(() => (this.#dating = undefined)));
   }
@@ -65,7 +65,8 @@ export class RequestAges {
 
   #noteLoss(): void {
     const { state, clock } = this.options;
-    this.#lossSeenAtMs = state.requests.kept.hasUndatedLoss ? (this.#lossSeenAtMs ?? clock.now()) : undefined;
+    const name = state.requests.kept.undatedLoss;
+    if (name !== this.#loss?.name) this.#loss = name && { name, seenAtMs: clock.now() };
   }
 
   #onChange(): void {

@@ -1,7 +1,7 @@
 import { importStepToWire, importStepFromWire } from '../codec/administration-wire.js';
 import { importStepProblem } from '../import/steps.js';
 import { applyImportStep } from '../import/apply.js';
-import { allTime } from '../sessions/forgotten-starts.js';
+import { undatedLoss } from '../sessions/forgotten-starts.js';
 import { VersionedTexts } from '../texts/versioned-texts.js';
 import type { Part } from './part.js';
 import { followQuotas } from './quotas.js';
@@ -21,7 +21,7 @@ export const importPart: Part<'import'> = {
         if (next.store !== store) state.store = new VersionedTexts(next.store);
         // The keys may have been in another Synod cluster before they were in etcd.
         if (step.action.kind === 'begin' && version.keepsRequests)
-          state.requests.kept.addForgotten([allTime]);
+          state.requests.kept.addForgotten([undatedLoss]);
         followQuotas(state);
         next.store.raiseHistoryLimit(state.usedHistoryLimitBytes);
         return { kind: 'administered' };

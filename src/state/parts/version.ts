@@ -1,7 +1,7 @@
 import { versionedStoreOf } from '../legacy/upgrade.js';
 import { historyLimitsOf, foundersOf, keptRequestLimitsOf } from '../machine-options.js';
 import { inheritedLimits } from '../quotas/quota.js';
-import { allTime } from '../sessions/forgotten-starts.js';
+import { undatedLoss } from '../sessions/forgotten-starts.js';
 import type { State } from '../state.js';
 import { stateVersions, UnsupportedVersion, stateVersionOf, type StateVersion } from '../versions.js';
 import type { Part } from './part.js';
@@ -14,9 +14,10 @@ export function setVersion(state: State, version: StateVersion): void {
   if (version.hasMembership && !before.hasMembership) state.membership = foundersOf(options);
   if (version.hasLimits) state.limits ??= inheritedLimits;
   if (version.keepsRequests && !before.keepsRequests) {
+    // An earlier release ignores the start of a call. Keys may also have come from a group that had forgotten ids.
+    const lacksStarts = state.requests.size > 0 || state.administration.sharding !== undefined;
     state.requests = state.requests.packed(keptRequestLimitsOf(options));
-    // Keys may have come from a group that had forgotten ids, which an earlier version does not record.
-    if (state.administration.sharding !== undefined) state.requests.kept.addForgotten([allTime]);
+    if (lacksStarts) state.requests.kept.addForgotten([undatedLoss]);
   }
   state.version = version;
 }

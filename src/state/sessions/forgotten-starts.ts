@@ -15,8 +15,13 @@ export type Periods = readonly Period[];
 /** Part of the state version. */
 export const periodsLimit = 8;
 
-/** Stands for the ids that were lost with another cluster, until a replica has said when that had ended. */
-export const allTime: Period = { fromMs: 0, throughMs: Number.MAX_SAFE_INTEGER };
+/**
+ * Stands for the ids that were lost with another cluster, until a replica has said when that had ended. It lies after all starts, so that
+ * it absorbs no other period.
+ */
+export const undatedLoss: Period = { fromMs: Number.MAX_SAFE_INTEGER, throughMs: Number.MAX_SAFE_INTEGER };
+
+export const isUndated = ({ throughMs }: Period): boolean => throughMs === undatedLoss.throughMs;
 
 export const covers = (periods: Periods, timeMs: number): boolean =>
   periods.some(({ fromMs, throughMs }) => fromMs <= timeMs && timeMs <= throughMs);

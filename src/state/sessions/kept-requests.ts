@@ -8,7 +8,7 @@
 import { Hasher, HashSum, type Hash64 } from '../../runtime/hash.js';
 import type { KeptRequestLimits } from '../limits.js';
 import type { RequestBlock } from '../mvcc/disk/file.js';
-import { allTime, covers, unionOf, type Period, type Periods } from './forgotten-starts.js';
+import { covers, isUndated, unionOf, type Period, type Periods } from './forgotten-starts.js';
 import type { Owner } from './owner.js';
 import { indexBytesPerRecord, RequestIndex } from './request-index.js';
 import { encodeRecord, recordsIn, type RequestRecord } from './request-record.js';
@@ -49,6 +49,7 @@ export class KeptRequests {
   readonly #shares = new Map<Owner, number>();
   #bytes = 0;
   #forgotten: Periods = [];
+  #loss: symbol | undefined;
 
   /** The sequence of the next record. */
   get next(): number {
@@ -68,9 +69,14 @@ export class KeptRequests {
     return this.#forgotten;
   }
 
-  /** Whether every call that states its start is refused until `dateLoss`. */
-  get hasUndatedLoss(): boolean {
-    return covers(this.#forgotten, allTime.throughMs);
+  /** Differs after each loss of ids, and is undefined after `dateLoss`. */
+  get undatedLoss(): symbol | undefined {
+    return this.#loss;
+  }
+
+  /** Whether a call with this start may have run although its id is unknown. */
+  mayHaveForgotten(startMs: number): boolean {
+    return this.#loss !== undefined || covers(this.#forgotten, startMs);
   }
 
   addTo(sum: HashSum): void {
@@ -126,11 +132,15 @@ export class KeptRequests {
   /** Refuses the calls of these periods unless their ids are known. */
   addForgotten(periods: Periods): void {
     this.#forgotten = unionOf(this.#forgotten, periods);
+    if (periods.some(isUndated)) this.#loss = Symbol('loss');
   }
 
   /** Ends the refusal of all calls. @param throughMs no call whose id was lost has a later start */
   dateLoss(throughMs: number): void {
-    if (this.hasUndatedLoss) this.#forgotten = [{ fromMs: 0, throughMs }];
+    if (this.#loss === undefined) return;
+    this.#loss = undefined;
+    const dated = this.#forgotten.filter((period) => !isUndated(period));
+    this.#forgotten = unionOf(dated, [{ fromMs: 0, throughMs }]);
   }
 
   /** Lets an empty table continue the sequences of another one. */

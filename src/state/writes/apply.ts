@@ -22,7 +22,6 @@ import {
   type WriteResult,
 } from '../operation.js';
 import { keptRequestLimitsOf } from '../machine-options.js';
-import { covers } from '../sessions/forgotten-starts.js';
 import { noOwner } from '../sessions/owner.js';
 import { idIn, startIn } from '../sessions/request-name.js';
 import type { SlotContext } from '../parts/part.js';
@@ -199,7 +198,7 @@ const requestsFull: Result = {
 };
 
 const isExpired = ({ requests }: State, startMs: number | undefined): boolean =>
-  startMs !== undefined && covers(requests.kept.forgotten, startMs);
+  startMs !== undefined && requests.kept.mayHaveForgotten(startMs);
 
 const hasRoomForId = ({ version, requests, options }: State, { owner = noOwner }: Issuer): boolean =>
   !version.keepsRequests || requests.kept.makeRoom(owner, keptRequestLimitsOf(options));
@@ -221,12 +220,12 @@ function recordRequest(
   const needsKey = !version.keepsRequests || administration.sharding !== undefined;
   const firstKey = needsKey ? (version.hasShards ? firstKeyOf(operation) : undefined) : '';
   const key = firstKey === undefined ? undefined : beginningOf(firstKey, borderLimitBytes);
-  if (!version.keepsRequests)
-    return requests.record(id, identity, result, key, version.hasOwners ? owner : noOwner);
-  requests.keep(
-    { id, startMs, owner: owner ?? noOwner, key, writeHash: identity.hash, result },
-    keptRequestLimitsOf(options),
-  );
+  if (version.keepsRequests)
+    requests.keep(
+      { id, startMs, owner: owner ?? noOwner, key, writeHash: identity.hash, result },
+      keptRequestLimitsOf(options),
+    );
+  else requests.record(id, identity, result, key, version.hasOwners ? owner : noOwner);
 }
 
 function firstKeyOf(operation: Prepared): string | undefined {

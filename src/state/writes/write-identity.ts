@@ -1,9 +1,9 @@
 import { sameHash, emptyHash, Hasher, type Hash64 } from '../../runtime/hash.js';
-import { Reader, varintBytes } from '../../runtime/protobuf.js';
+import { Reader, varintBytes, Writer } from '../../runtime/protobuf.js';
 import { commandTags } from '../codec/encoded-write.js';
 import type { BytesWrite } from '../codec/write-decoder.js';
 import { textHashOf } from '../legacy/write-hash.js';
-import { hasStart } from '../sessions/request-name.js';
+import { hasStart, idIn } from '../sessions/request-name.js';
 import { kindNumbers } from '../sessions/session-entry.js';
 
 /** Distinguishes a copy of a write from another write with the same sequence. */
@@ -41,6 +41,10 @@ export class BytesWriteIdentity implements WriteIdentity {
   }
 }
 
+const encodeId: (id: string) => Uint8Array = Writer.encoder((writer, id) => {
+  writer.text(commandTags.requestId, id);
+});
+
 /** @param whole encoded `store-write` */
 export function storeWriteIdentity(whole: Uint8Array, name = ''): WriteIdentity {
   // A program that starts again may repeat its id with a new start. The name is the last field.
@@ -50,5 +54,11 @@ export function storeWriteIdentity(whole: Uint8Array, name = ''): WriteIdentity 
   reader.skip(commandTags.batchSession);
   reader.skip(commandTags.issuer);
   reader.skip(commandTags.session);
-  return identityOf(new Hasher().bytes(command, reader.isRejected ? 0 : reader.position).finish());
+  const start = reader.isRejected ? 0 : reader.position;
+  const hash = new Hasher().bytes(command, start).finish();
+  if (!hasStart(name)) return identityOf(hash);
+  // An earlier release ignores the start, and records the write as one with an id alone.
+  const withIdAlone = (): Hash64 =>
+    new Hasher().bytes(Buffer.concat([command, encodeId(idIn(name))]), start).finish();
+  return { hash, hasHash: (recorded) => sameHash(recorded, hash) || sameHash(recorded, withIdAlone()) };
 }

@@ -35,7 +35,7 @@ export const requestIdMutants: readonly Mutant[] = [
   directed(
     'restore-trusts-its-ids',
     'state/machine',
-    'this.#state.requests.kept.addForgotten([allTime]);',
+    'this.#state.requests.kept.addForgotten([undatedLoss]);',
     '',
   ),
   directed('start-sent-to-earlier-version', ages, '!state.version.keepsRequests', 'false'),

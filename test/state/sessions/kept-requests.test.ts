@@ -19,7 +19,7 @@ import { RequestIndex } from '../../../src/state/sessions/request-index.js';
 import { requestName } from '../../../src/state/sessions/request-name.js';
 import type { RequestRecord } from '../../../src/state/sessions/request-record.js';
 import { PairedStates } from '../../replica/state-file/paired-states.js';
-import { named, session, writeCommand } from '../../support/commands.js';
+import { named, putCommand, session, writeCommand } from '../../support/commands.js';
 import { applyNext, chunksOf, digestHex, install } from '../../support/key-value-states.js';
 import { seed } from '../../support/run-settings.js';
 
@@ -52,14 +52,16 @@ class Store {
   #clientId = 0;
 
   /** Returns "ran", "known", or the refusal. */
-  append(id: string, startMs?: number, owner = 0): string {
+  append(
+    id: string,
+    startMs?: number,
+    owner = 0,
+    sent = writeCommand(session(1, 1), 'append', id, 'x'),
+  ): string {
     const { machine } = this;
     const before = machine.versions!.revision;
     const { clientId, sequence } = session(this.#clientId, (this.#sequence += 1));
-    const write = named(
-      { ...writeCommand(session(1, 1), 'append', id, 'x'), session: undefined } as never,
-      requestName(id, startMs),
-    );
+    const write = named({ ...sent, session: undefined } as never, requestName(id, startMs));
     const issuer = owner === 0 ? [] : [encodeIssuer({ fence: 0, user: '', owner })];
     const command = withBatchSession(Buffer.concat([...issuer, encodeCommand(write)]), {
       clientId,
@@ -182,6 +184,18 @@ describe('the request ids from state version 18 on', () => {
     expect(Array.from(store.machine.requests.after(5), ({ id }) => id)).to.deep.equal(
       times(5, (index) => `id-${index}`),
     );
+  });
+
+  it('include those whose start an earlier release has ignored', () => {
+    const store = new Store(tiny, 17);
+    const put = (startMs?: number) => store.append('early', startMs, 0, putCommand(session(1, 1), 'k', 'v'));
+    put();
+    applyNext(store.machine, { kind: 'raise-version', stateVersion: 18 });
+    store.forget(0, now + 5000);
+    const whileKnown = put(now);
+    times(10, (index) => store.append(`id-${index}`));
+    store.forget();
+    expect([whileKnown, put(now)]).to.deep.equal(['known', 'request-expired']);
   });
 
   it('are taken as lost by a restored cluster, for the calls that began before it', () => {

@@ -28,7 +28,7 @@ const recorded: Record<number, string> = {
   15: 'ced336bf7ff60972',
   16: '48b4e86e77d028b5',
   17: '9b036c6eddb9a13b',
-  18: 'c6f300761ae07430',
+  18: 'acad73bcbc2927cf',
 };
 
 const inKeyOrder = (_: string, value: unknown) =>
