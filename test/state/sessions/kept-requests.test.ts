@@ -96,7 +96,7 @@ const times = <Value>(count: number, make: (index: number) => Value) =>
   Array.from({ length: count }, (_, index) => make(index));
 
 describe('the request ids from state version 18 on', () => {
-  it('let no call with a start run twice, and a replica that loads snapshots agrees', () => {
+  it('let no call with a start run twice, and a replica that loads snapshots agrees', async () => {
     const steps = fc.array(
       fc.oneof(
         { weight: 20, arbitrary: fc.record({ call: fc.nat(80) }) },
@@ -106,7 +106,7 @@ describe('the request ids from state version 18 on', () => {
     );
     const starts = fc.array(fc.oneof(fc.nat(1000), fc.nat(2 ** 31 - 1)), { minLength: 81, maxLength: 81 });
     let refusals = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(steps, starts, (log, offsets) => {
         const stores = times(2, () => new Store({ ...tiny, bytes: 1500 }));
         const ran = new Set<number>();
@@ -309,11 +309,11 @@ describe('RequestIndex', () => {
 });
 
 describe('the periods of forgotten calls', () => {
-  it('are few and ordered, and cover everything that was added', () => {
+  it('are few and ordered, and cover everything that was added', async () => {
     const periods = fc.array(
       fc.tuple(fc.nat(1000), fc.nat(20)).map(([fromMs, ms]) => ({ fromMs, throughMs: fromMs + ms })),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(periods, periods, (one, other) => {
         const union = unionOf(unionOf([], one), other);
         expect(union.length).to.be.at.most(periodsLimit);
