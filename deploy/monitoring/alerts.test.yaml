@@ -132,7 +132,7 @@ tests:
         values: '0x20'
       - series: 'synod_agree_seconds_bucket{job="synod",le="+Inf"}'
         values: '0+9x20'
-      - series: 'grpc_server_handled_total{job="synod",grpc_service="etcdserverpb.KV",grpc_code="Unavailable"}'
+      - series: 'grpc_server_handled_total{job="synod",grpc_service="synod.once.v1.KV",grpc_code="Unavailable"}'
         values: '0+9x20'
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})

@@ -80,9 +80,9 @@ groups:
           description: Run synod member list, and start the replicas that the change needs.
       - alert: SynodCallsFailing
         expr: |
-          sum by (job) (rate(grpc_server_handled_total{job=~"synod.*", grpc_service=~"synod.kv.v1.KVService|etcdserverpb.KV", grpc_method!="Pipeline",
+          sum by (job) (rate(grpc_server_handled_total{job=~"synod.*", grpc_service=~"synod.kv.v1.KVService|etcdserverpb.KV|synod.once.v1.KV", grpc_method!="Pipeline",
             grpc_code=~"Unknown|DeadlineExceeded|ResourceExhausted|Internal|Unavailable"}[5m]))
-          / sum by (job) (rate(grpc_server_handled_total{job=~"synod.*", grpc_service=~"synod.kv.v1.KVService|etcdserverpb.KV", grpc_method!="Pipeline"}[5m]))
+          / sum by (job) (rate(grpc_server_handled_total{job=~"synod.*", grpc_service=~"synod.kv.v1.KVService|etcdserverpb.KV|synod.once.v1.KV", grpc_method!="Pipeline"}[5m]))
           > 0.05
         for: 5m
         labels: { severity: warning }
