@@ -30,6 +30,7 @@ const pauseMs = 500;
 const expectedReasons: readonly (CallReason | undefined)[] = [
   'REQUEST_EXPIRED',
   'RESPONSE_LOST',
+  'START_IN_FUTURE',
   undefined,
   'REVISION_COMPACTED',
   'NOT_AVAILABLE',

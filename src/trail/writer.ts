@@ -43,6 +43,11 @@ export interface WriterOptions extends TrailSettings {
 /** A stretch, a line that only this member has, or a step that follows the lines before it. */
 type Item = Stretch | string | (() => Promise<void>);
 
+interface Written {
+  readonly offset: number;
+  readonly bytes: Buffer;
+}
+
 /** A search reads a whole file at once. */
 const fileLimitBytes = 4 * 1024 * 1024;
 /** The limits of size and age are kept to this part. */
@@ -100,7 +105,8 @@ export class TrailWriter {
   #position = positionAfter(beforeFirstSlot);
   #text = '';
   #markedSlot: number | undefined;
-  #isSynced = true;
+  /** The writes to the open file since its last sync. */
+  #unsynced: Written[] = [];
   #hasRecords = false;
   /** Whether the files that were found belong to another history. */
   #followsOtherData = false;
@@ -175,7 +181,7 @@ export class TrailWriter {
       await this.#detectAlteration();
       if ((isOld || this.#isAltered) && this.#position.lineCount === 0) await this.#beginFile();
       await this.#write();
-      if (!this.#isSynced) await this.#sync();
+      if (this.#unsynced.length > 0) await this.#sync();
       await this.#prune();
     });
   }
@@ -333,7 +339,7 @@ export class TrailWriter {
     const name = nameOf(number);
     const file = await this.#persist(() => disk.open(name, { create: true }));
     this.#file = file;
-    await this.#persist(() => file.write(0, head));
+    await this.#writeAt(file, 0, head);
     await this.#persist(() => disk.syncDirectory());
     this.#files = [
       ...this.#files,
@@ -341,7 +347,6 @@ export class TrailWriter {
     ];
     this.#position = positionAfter(point);
     this.#markedSlot = point.slot;
-    this.#isSynced = false;
     this.#hasRecords = false;
     this.#followsOtherData = false;
     this.#isAltered = false;
@@ -363,13 +368,12 @@ export class TrailWriter {
     if (this.#text !== '') {
       const bytes = Buffer.from(this.#text);
       this.#text = '';
-      await this.#persist(() => file.write(last.bytes, bytes));
+      await this.#writeAt(file, last.bytes, bytes);
       this.#files = this.#files.with(-1, {
         ...last,
         bytes: last.bytes + bytes.length,
         crc: crc32(bytes, last.crc),
       });
-      this.#isSynced = false;
     }
     this.written = { files: this.#files, revision: this.#position.revision };
   }
@@ -389,11 +393,25 @@ export class TrailWriter {
     await this.#datasync();
   }
 
-  /** A sync that has failed can leave a hole although the next one succeeds. A search notices that, and reports a gap. */
   async #datasync(): Promise<void> {
     const file = this.#file;
-    if (file !== undefined && !this.#isSynced) await this.#persist(() => file.datasync());
-    this.#isSynced = true;
+    if (file !== undefined && this.#unsynced.length > 0) await this.#persistIn(file, () => file.datasync());
+    this.#unsynced = [];
+  }
+
+  async #writeAt(file: DiskFile, offset: number, bytes: Buffer): Promise<void> {
+    await this.#persistIn(file, () => file.write(offset, bytes));
+    this.#unsynced.push({ offset, bytes });
+  }
+
+  /** A failed write or sync can lose the earlier writes although the next sync succeeds, so each further attempt repeats them. */
+  #persistIn(file: DiskFile, operation: () => Promise<void>): Promise<void> {
+    let repeated: readonly Written[] = [];
+    return this.#persist(async () => {
+      for (const { offset, bytes } of repeated) await file.write(offset, bytes);
+      repeated = this.#unsynced;
+      await operation();
+    });
   }
 
   async #prune(): Promise<void> {

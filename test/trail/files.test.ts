@@ -79,6 +79,21 @@ describe('the files of a trail', () => {
     expect(await gapsOf(member)).to.deep.equal([]);
   });
 
+  it('have no hole after a power cut that follows a failed sync', async () => {
+    const member = await Member.start();
+    member.apply([put('a')]);
+    await member.snapshot();
+    member.apply([put('b')]);
+    member.disk.failNextSync(new Error('the disk has failed once'), undefined, 'nothing');
+    await member.snapshot();
+    await member.pass(1100);
+    member.apply([put('c')]);
+    await member.snapshot();
+    await member.restart(member.disk.crash('nothing'));
+    expect(await member.keysWith('')).to.deep.equal(['a', 'b', 'c']);
+    expect(await gapsOf(member)).to.deep.equal([]);
+  });
+
   it('lose nothing on a disk that is full for a while', async () => {
     const member = await Member.start({ fileBytes: 2000 });
     member.disk.capacityBytes = 3000;

@@ -79,8 +79,7 @@ export class TrailMonitor {
     // The gap of an earlier state version is written when it ends, or when the replica stops.
     if (!replica.group.options.state.version.namesAuthors) trail.recorder.passQuietSlots(true);
     await trail.sync();
-    // A failed sync can leave a hole, which only a search reports.
-    if (!machine.injectedFaults.has('sync-error')) this.#checkFiles(machine, toRevision);
+    this.#checkFiles(machine, toRevision);
     const changes: Change[] = [];
     const gaps: Revisions[] = [];
     for (let next = toRevision; next > 0;) {
