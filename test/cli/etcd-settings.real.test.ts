@@ -64,6 +64,7 @@ describe('the settings of synod etcd', () => {
 
   for (const [line, message] of [
     ['--discovery-srv example.com', '--initial-cluster'],
+    ['--config=etcd.yaml', '--config-file'],
     ['--nmae a', 'unknown flag --nmae'],
     ['--name', 'needs a value'],
     ['--client-cert-auth false', 'unexpected argument'],

@@ -18,7 +18,7 @@ export const mappedFlags = words(`
 
 /** etcd accepts these flags of its first versions as switches, and ignores them. */
 const obsoleteFlags = words(`
-  cluster-active-size cluster-remove-delay cluster-sync-interval config force max-result-buffer max-retry-attempts
+  cluster-active-size cluster-remove-delay cluster-sync-interval force max-result-buffer max-retry-attempts
   peer-heartbeat-interval peer-election-timeout retry-interval snapshot v vv test.coverprofile test.outputdir`);
 
 /** Flags that only tune etcd, or ask for what Synod always does. A name that ends with a dash stands for all that begin with it. */
@@ -97,6 +97,8 @@ export const refusedFlags: ReadonlyMap<string, string> = new Map([
   ['peer-client-cert-file', oneCertificate],
   ['peer-client-key-file', oneCertificate],
   ['host-whitelist', 'the gateway rejects all web pages; omit the flag'],
+  // etcd ignores it, and would start an empty member with the default settings.
+  ['config', 'name the file with --config-file'],
   ['proxy', 'point the clients at the replicas'],
 ]);
 

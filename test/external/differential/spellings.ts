@@ -208,7 +208,6 @@ export function spellings(place: Place, help: string): Spelling[] {
     '--vv=2',
     '--force',
     '--snapshot=false',
-    '--config=a',
     '--peer-election-timeout=1',
   ];
   const variables = ['ETCD_max_request_bytes', 'ETCD_MAX-REQUEST-BYTES', 'ETCD_VERSION', 'ETCD_PORT'];
