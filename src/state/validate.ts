@@ -18,8 +18,8 @@ export function operationProblem(operation: Operation): string | undefined {
 
 export const badRequestId = `a request id has up to ${requestIdLimitBytes} printable ASCII characters`;
 
-/** A time in seconds has fewer digits, and one in microseconds more. */
-const validName = new RegExp(`^[ -~]{1,${requestIdLimitBytes}}(?:\\t[1-9]\\d{11,13})?$`);
+/** An id has up to `requestIdLimitBytes`. A time in seconds has fewer digits, and one in microseconds more. */
+const validName = /^[ -~]{1,128}(?:\t[1-9]\d{11,13})?$/;
 
 /** Describes an invalid request id, or an invalid start after it, else undefined. */
 export function requestIdProblem(name = ''): string | undefined {

@@ -27,7 +27,8 @@ export function parseUrl(text: string): Url {
 function parseListedUrl(written: string): Url {
   const text = written.trim().replace(/^[a-z]+:/i, (scheme) => scheme.toLowerCase());
   if (text.startsWith('unix')) return { ...parseUrl(text.replace(/^(unixs?):(?!\/\/)/, '$1://')), text };
-  const plain = text.replace(/\/\/(?:[^/?#]*@)?([^?#]*).*$/, '//$1').replace(/:0+(?=\d+$)/, ':');
+  const [withoutQuery = ''] = text.split(/[?#]/, 1);
+  const plain = withoutQuery.replace(/^([a-z]+:\/\/)[^/]*@/, '$1').replace(/:0+([1-9]\d{0,4}|0)$/, ':$1');
   // The zone of an address of IPv6 is escaped.
   return { ...parseUrl(plain.replace('%25', '%')), text: plain };
 }

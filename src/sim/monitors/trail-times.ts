@@ -8,7 +8,7 @@ import type { Simulation } from '../core/simulation.js';
 type Answer = Awaited<ReturnType<Trail['findRevision']>>;
 
 /** The Unix time at which a run begins. */
-export const epochMs = Date.UTC(2030, 0);
+export const epochMs = 1_893_456_000_000;
 const errorsMs = [0, 0, -60_000, -5000, 60_000, 365 * 24 * 3_600_000] as const;
 const timeCount = 12;
 

@@ -140,11 +140,11 @@ export class RecentRequests {
   }
 
   /** From state version 18 on, this replaces `record` and `import`. */
-  keep(record: RequestRecord, limits: KeptRequestLimits, isImported?: true): void {
+  keep(record: RequestRecord, limits: KeptRequestLimits, isImported?: boolean): void {
     const { id, result, writeHash, owner } = record;
-    if (!isLong(result)) return this.kept.add(record, limits);
-    this.kept.add({ ...record, result: responseLost }, limits);
-    if (this.#find(id) !== undefined) return;
+    const isQueued = isLong(result);
+    this.kept.add(isQueued ? { ...record, result: responseLost } : record, limits);
+    if (!isQueued || this.#find(id) !== undefined) return;
     const reply = recordedReply({
       sequence: this.#next,
       result,
@@ -161,11 +161,7 @@ export class RecentRequests {
     for (const { id, key, owner = noOwner, reply, isImported } of inOrder(this.#all())) {
       const { result, writeHash } = reply;
       if (writeHash !== undefined)
-        packed.keep(
-          { id, startMs: undefined, key, owner, result, writeHash },
-          limits,
-          isImported || undefined,
-        );
+        packed.keep({ id, startMs: undefined, key, owner, result, writeHash }, limits, isImported);
     }
     return packed;
   }
