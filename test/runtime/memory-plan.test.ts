@@ -6,7 +6,11 @@ import { maxOverrun } from '../../src/replica/snapshots/compactor.js';
 import { receiveLimitBytes, responseLimitBytes } from '../../src/rpc/channel.js';
 import { ampleMemory, MemoryPlan } from '../../src/runtime/memory-plan.js';
 import { authLimitBytes } from '../../src/state/auth/auth.js';
-import { highestRequestLimits, keptRequestLimits, recordedRepliesLimitBytes } from '../../src/state/limits.js';
+import {
+  highestRequestLimits,
+  keptRequestLimits,
+  recordedRepliesLimitBytes,
+} from '../../src/state/limits.js';
 
 const mebibyte = 2 ** 20;
 
@@ -17,7 +21,9 @@ describe('the memory plan', () => {
       expect(plan.usualPeakBytes).to.be.at.most(memoryBytes);
       expect(plan.bytesFor('largeRequests')).to.equal(memoryBytes / 8);
       expect(plan.bytesFor('incompleteRequests')).to.be.at.least(2 * receiveLimitBytes);
-      expect(1.4 * plan.bytesFor('requestIds'), 'the request ids of one user').to.be.above(0.75 * keptRequestLimits.bytes);
+      expect(1.4 * plan.bytesFor('requestIds'), 'the request ids of one user').to.be.above(
+        0.75 * keptRequestLimits.bytes,
+      );
     }
   });
 

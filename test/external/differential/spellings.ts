@@ -202,14 +202,7 @@ export function spellings(place: Place, help: string): Spelling[] {
   const bare = defaults
     .filter(([name, value]) => /^(true|false)$/.test(value) && !/tracing|auto-tls/.test(name))
     .map(([name]) => `--${name}`);
-  const words = [
-    '--',
-    '-v',
-    '--vv=2',
-    '--force',
-    '--snapshot=false',
-    '--peer-election-timeout=1',
-  ];
+  const words = ['--', '-v', '--vv=2', '--force', '--snapshot=false', '--peer-election-timeout=1'];
   const variables = ['ETCD_max_request_bytes', 'ETCD_MAX-REQUEST-BYTES', 'ETCD_VERSION', 'ETCD_PORT'];
   const flags = asFlags(usual);
   return [

@@ -182,7 +182,17 @@ const formats = [
   {
     format: 3,
     state: withForgottenRequests,
-    kinds: ['header', 'sessions', 'requests', 'kept-requests', 'kept-requests', 'leases', 'newest', 'superseded', 'footer'],
+    kinds: [
+      'header',
+      'sessions',
+      'requests',
+      'kept-requests',
+      'kept-requests',
+      'leases',
+      'newest',
+      'superseded',
+      'footer',
+    ],
   },
 ];
 
