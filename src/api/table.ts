@@ -26,8 +26,7 @@ export class MethodTable {
   constructor(methods: readonly Method[], access: AccessControl | undefined) {
     for (const method of methods) {
       if (this.#methods.has(method.path)) throw new Error(`${method.path} is defined twice`);
-      const endpoint = endpointOf(method, access);
-      for (const named of [endpoint, onceEndpointOf(endpoint)])
+      for (const named of [endpointOf(method, access), onceEndpointOf(method, access)])
         if (named) this.#methods.set(named.path, named);
     }
   }

@@ -203,6 +203,7 @@ export const counterGroups: readonly CounterGroup[] = [
       'backlog-applied',
       'idle sessions opened',
       'sessions expired',
+      'late attempts refused',
       'quotas reached',
       'writes beyond the quota of a prefix',
       'restored backups',

@@ -25,8 +25,10 @@ const validName = /^[ -~]{1,128}(?:\t[1-9]\d{11,13})?$/;
 export function requestIdProblem(name = ''): string | undefined {
   if (name === '' || validName.test(name)) return undefined;
   const id = idIn(name);
-  if (id === '') return 'the start of a call needs a request id';
-  return validName.test(id) ? 'the start of a call must be in whole milliseconds since 1970' : badRequestId;
+  if (id === '') return 'the metadata synod-request-id is missing';
+  return validName.test(id)
+    ? 'the metadata synod-request-start must be in whole milliseconds since 1970'
+    : badRequestId;
 }
 
 /** Describes a sequence outside the window (R8), else undefined. */

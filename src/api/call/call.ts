@@ -38,10 +38,10 @@ export interface Call extends MethodContext, Origin {
 
 export const noMessage: Buffer = Buffer.alloc(0);
 
-/** A start without an id results in a name that is refused. */
-export function requestNameIn(metadata: MethodContext['metadata']): string | undefined {
+/** If an id or a start is missing where it is needed, the name is one that is refused. */
+export function requestNameIn(metadata: MethodContext['metadata'], needsStart = false): string | undefined {
   const [id, start] = [metadata.get(requestIdKey), metadata.get(requestStartKey)];
-  return start === undefined ? id : requestName(id ?? '', start);
+  return start === undefined && !needsStart ? id : requestName(id ?? '', start ?? '');
 }
 
 /** Reads the metadata that the stages need. */
@@ -54,7 +54,7 @@ export function callOf(
 ): Call {
   const { metadata, connection, isPassedOn } = context;
   const clusterId = requestedCluster(metadata);
-  const requestId = requestNameIn(metadata);
+  const requestId = requestNameIn(metadata, method.needsStart);
   const session = method.takesSession === true ? sessionIn(metadata) : undefined;
   const isRepeatable = requestId !== undefined || session !== undefined;
   const requiresLeader = metadata.get('hasleader') === 'true';

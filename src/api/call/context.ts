@@ -96,6 +96,8 @@ export interface Traits {
   readonly isPatient?: boolean;
   /** Without it, the metadata `synod-session` is ignored. Only a method with one write can have it. */
   readonly takesSession?: boolean;
+  /** Whether a write without a request id and a start is refused. Its client relies on them, and a proxy may have dropped them. */
+  readonly needsStart?: boolean;
   /** Whether anybody may call it at a replica that refuses all clients, because it gives the reason. */
   readonly explainsRefusal?: boolean;
   /** Whether a stream reports an expired token in the response to a later request, and stays open. */
