@@ -282,6 +282,12 @@ describe('The judge of a follower', () => {
     expect(preferred()).to.deep.equal([follower, leader]);
   });
 
+  it('accepts peers of unequal promptness for reads if no other one is better', () => {
+    script.follower.delayMs = () => 60;
+    script.pass(50);
+    expect(script.judge.areMostPrompt([follower, leader])).to.equal(true);
+  });
+
   it('sends no probes in an idle cluster without delays', () => {
     script.entryBytes = undefined;
     script.pass(5);

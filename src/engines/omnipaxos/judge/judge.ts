@@ -82,7 +82,8 @@ export class Judge {
     const isSteady = (id: ReplicaId): boolean => this.#linkTo(id).isSteady;
     const isRarelyLate = (id: ReplicaId): boolean => isSteady(id) || !this.#linkTo(id).history.isOftenLate;
     if (!ids.every((id) => this.options.core.isConnected(id))) return false;
-    return [isSteady, isRarelyLate].every((isGood) => ids.every(isGood) || !this.#probed().some(isGood));
+    const others = this.#probed().filter((id) => !ids.includes(id));
+    return [isSteady, isRarelyLate].every((isGood) => ids.every(isGood) || !others.some(isGood));
   }
 
   onMessage(from: ReplicaId, message: Message): void {
