@@ -40,7 +40,7 @@ describe('the benchmark', () => {
     expect(text).to.match(/^\| Get, 500 kB +\|[^|]+(\| +\**\d+\.\d\d\** ){2}\|/m);
     expect(text.match(/^\| [\d,]+ ms +(\| +[\d,.]+ \(\S+\) ){2}\|$/gm)).to.have.length(2);
     expect(text.match(/^\| [A-Za-z ]+(\| +\**\d+\.\d+\** ){3}\|$/gm)).to.have.length(4);
-    expect(text.match(/^\|.*: (leader|follower) +(\| +([\d,.]+|\d+ % fail) ){2}\|$/gm)).to.have.length(8);
+    expect(text.match(/^\|.*: (leader|follower) +(\| +([\d,.]+|\d+ % fail) ){2}\|$/gm)).to.have.length(10);
     const volumeRows = text.match(/^\|.* MB\/s +(\| +[\d,.]+ \/ [\d,.]+ ){2}\|$/gm) ?? [];
     expect(volumeRows).to.have.length(progress.includes('volumes: left out') ? 0 : 2);
     expect(text).not.to.match(/NaN|∞|Infinity|\b0\.0\b|Not finished/);
