@@ -129,10 +129,10 @@ for (const seed of seedsOfRun(1, 10))
               expect(await survives(cluster, victims), `a put after ${claimed} kills`).to.equal(true);
               expect(claimed, 'tolerated failures').to.equal(condition.keepsUp ? spare : spare - 1);
               if (condition.keepsUp) return;
-              for (const { state, severity, detail } of summaries) {
+              for (const { severity, detail } of summaries) {
                 expect(severity, detail).to.equal('warning');
                 expect(detail).not.to.include('No action');
-                if (state !== 'electing') expect(detail).to.include(`eplica ${sick}`);
+                expect(detail).to.include(`eplica ${sick}`);
               }
             });
 
