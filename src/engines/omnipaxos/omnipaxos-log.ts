@@ -357,7 +357,10 @@ export class OmnipaxosLog<Result> implements ReplicatedLog<Result> {
       this.#isLeaderOverdue = true;
       this.#leadershipChanged();
       this.#barrier.restart();
-    } else if (this.#submissions.count > 0 && this.#readRefusal() !== undefined) this.#failOverdue();
+    } else if (this.#submissions.count > 0 && this.#readRefusal() !== undefined) {
+      // A follower tries its links before it replaces a leader that it has lost, and the batches in flight outlast that.
+      if (this.#isLeaderOverdue || this.#peer.core.hasLeader) this.#failOverdue();
+    }
   }
 
   /** Rejects requests if they may not wait for a leader any longer. */
