@@ -125,7 +125,7 @@ function firstAnswer(channel: Client, path: string, token: string | undefined): 
       call.cancel();
     });
     call.on('status', ({ code }: StatusObject) => resolve(code));
-    call.write(Buffer.from(requests.get(path) ?? keyRequest));
+    call.write(Buffer.from(requests.get(path.replace('synod.once.v1', 'etcdserverpb')) ?? keyRequest));
     call.end();
   });
 }

@@ -122,6 +122,30 @@ describe('The judge of a follower', () => {
         expect(script.timeoutsUntilClaim()).to.equal(Math.max(0, timeouts - 1));
       });
 
+    /** Returns the election timeouts until a claim, while the leader is missing for 8 and back for some more, again and again. */
+    const timeoutsWithReturns = (backTimeouts: number, isHeardByPeer: boolean): number => {
+      for (let count = 0; count < 280; count += 1) {
+        const isBack = count % (8 + backTimeouts) >= 8;
+        script.setLed(isBack);
+        script.entryBytes = isBack ? 100 : undefined;
+        script.follower.hearsLeader = isBack || isHeardByPeer;
+        if (script.pass(1) === 'claim') return count;
+      }
+      return Infinity;
+    };
+
+    it('claims with lossy links if the leader keeps vanishing, although it returns before each wait ends', () => {
+      pasts.lossy();
+      expect(timeoutsWithReturns(2, false)).to.be.within(30, 80);
+    });
+
+    it('does not add up absences that are rare, or that only it sees', () => {
+      pasts.lossy();
+      expect(timeoutsWithReturns(40, false)).to.equal(Infinity);
+      pasts.lossy();
+      expect(timeoutsWithReturns(2, true)).to.equal(Infinity);
+    });
+
     it('claims at once if only its link to the other follower is lossy', () => {
       script.stall(script.follower);
       script.stall(script.follower);

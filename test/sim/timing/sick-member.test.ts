@@ -179,6 +179,21 @@ for (const seed of seedsOfRun(1, 3))
           expect(p99Ms, 'p99').to.be.below(40);
         });
 
+      if (voters === 3)
+        it(`is replaced although the links of both followers are lossy: a leader that ${largePacketLoss.name}`, async () => {
+          const cluster = await healthyCluster(voters, seed);
+          const leader = cluster.proposer;
+          const followers = othersThan(cluster, leader);
+          const stop = putEvery(cluster, leader, 100, 4000);
+          cluster.simulation.network.losePackets(cluster.machine(followers[0]!).host, 0.15);
+          await cluster.pass(4000);
+          const elections = countElections(cluster);
+          largePacketLoss.begin(cluster, leader);
+          await cluster.pass(20_000);
+          stop();
+          expect(elections(), 'elections').to.be.above(0);
+        });
+
       it(`does not succeed a dead leader: a follower that ${largePacketLoss.name}`, async () => {
         const cluster = await healthyCluster(voters, seed);
         const leader = cluster.proposer;

@@ -14,6 +14,7 @@ import type { DelayReport, Heartbeat, Message, Probe, ProbeReply, SlowCause } fr
 import { OwnProcess } from './history.js';
 import { Link } from './link.js';
 import {
+  absenceRelief,
   paddingBytes,
   timeouts,
   trials,
@@ -52,6 +53,8 @@ export class Judge {
   #term: { leader?: ReplicaId | undefined; predecessor?: ReplicaId | undefined; tick: number; ms: number };
   #leaderBytesPerTimeout = 0;
   #pauseLeftTimeouts = 0;
+  /** The recent time in which the leader was missing for all. One that loses large packets returns before any single wait ends. */
+  #absentTimeouts = 0;
   #trial: { readonly name: keyof typeof trials; readonly tick: number } | undefined;
 
   constructor(private readonly options: JudgeOptions) {
@@ -67,7 +70,7 @@ export class Judge {
       leader: this.#leaderState(responding),
       links: this.#ownQuality(responding),
       hasPassedTrial: trialTimeouts >= timeouts.trial && this.#isMajorityWith(passed),
-      leaderlessTimeouts: this.#ticks - Math.max(this.#atTick.leaderMessage, this.#term.tick),
+      leaderlessTimeouts: Math.max(this.#leaderlessTimeouts, this.#absentTimeouts),
     });
   }
 
@@ -118,6 +121,7 @@ export class Judge {
     if (stallMs > electionTimeoutMs) atTick.stalled = this.#ticks;
     if (this.#ticks % timeouts.period === 0) this.#endPeriod();
     this.#updateTerm();
+    this.#countAbsence();
     this.#runTrial();
     const hasDelays = this.#probed().some((id) => owesHeartbeat(id) || !this.#linkTo(id).isSteady);
     const isDue = atTick.traffic >= atTick.probed && this.#ticks - atTick.probed >= timeouts.calm;
@@ -128,6 +132,19 @@ export class Judge {
   onProbeTime(delayMs: number): void {
     this.#process.onTimer(delayMs);
     for (const id of this.#probed()) this.#probe(id);
+  }
+
+  get #leaderlessTimeouts(): number {
+    return this.#ticks - Math.max(this.#atTick.leaderMessage, this.#term.tick);
+  }
+
+  #countAbsence(): void {
+    const isAbsent =
+      this.#leaderlessTimeouts > timeouts.absence &&
+      this.#isMajorityWith(this.#followers()) &&
+      this.#vouchingFollowers().length === 0;
+    const sum = this.#absentTimeouts + (isAbsent ? 1 : -absenceRelief);
+    this.#absentTimeouts = this.#term.tick === this.#ticks ? 0 : Math.min(Math.max(0, sum), timeouts.memory);
   }
 
   #linkTo(id: ReplicaId): Link {
@@ -161,7 +178,11 @@ export class Judge {
     if (!answersProbes) this.#links.delete(from);
     const link = this.#linkTo(from);
     // The usual round trip must be known before the first delay.
-    if (answersProbes && !link.answersProbes) this.#probe(from);
+    if (answersProbes && !link.answersProbes) {
+      this.#probe(from);
+      if (from === this.#term.leader && this.#absentTimeouts > 0)
+        this.#absentTimeouts += timeouts.reconnection;
+    }
     link.answersProbes = answersProbes;
     link.hearsLeader = heartbeat.led;
   }

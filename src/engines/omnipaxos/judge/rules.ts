@@ -55,6 +55,9 @@ export const paddingBytes = { least: 10_000, most: 4 * 1024 * 1024 } as const;
 /** A long trial passes on links that carry this many times as much as the leader delivers to all followers. */
 export const widthFactor = 2;
 
+/** Absences of the leader add up, and each election timeout without one takes this much off their sum. */
+export const absenceRelief = 0.25;
+
 /** In election timeouts. */
 export const timeouts = {
   /** The period of a history. */
@@ -65,6 +68,10 @@ export const timeouts = {
   report: 10,
   /** A trial lasts at least this long, so that TCP can repeat a single lost heartbeat meanwhile. */
   trial: 2,
+  /** The leader is absent if it has been silent for longer, and no peer hears it. */
+  absence: 2,
+  /** A leader that was absent lately, and needs a new connection, counts as absent for this much longer. */
+  reconnection: 15,
   /** A stall is remembered for this long. */
   memory: 300,
   /** The rate of the leader is averaged over about this long. */

@@ -4,7 +4,9 @@ import { synodProgram } from '../../../../src/cli/program.js';
 import { splitWords } from '../../../../src/cli/shell/words.js';
 import { FakeTerminal } from '../../../cli/fake-terminal.js';
 
-const makefile = ['Makefile', 'release/release.mk'].map((path) => readFileSync(path, 'utf8')).join('\n');
+const makefile = ['Makefile', 'release/release.mk', 'clients/go/go.mk', 'clients/python/python.mk']
+  .map((path) => readFileSync(path, 'utf8'))
+  .join('\n');
 const synod = synodProgram(new FakeTerminal(), () => undefined);
 
 /** The words of a command that name no subcommand or flag of synod, no target or variable of make, or no file of the clone. */
