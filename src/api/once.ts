@@ -3,11 +3,10 @@ import type { AccessControl } from './access/access-control.js';
 import { endpointOf, type Endpoint } from './call/pipeline.js';
 import type { Method } from './method.js';
 
+export const etcdPathOf = (path: string): string => path.replace('synod.once.v1', 'etcdserverpb');
+
 const oncePaths: ReadonlyMap<string, string> = new Map(
-  [...Object.values(keyValues), ...Object.values(leases)].map(({ path }) => [
-    path.replace('synod.once.v1', 'etcdserverpb'),
-    path,
-  ]),
+  [...Object.values(keyValues), ...Object.values(leases)].map(({ path }) => [etcdPathOf(path), path]),
 );
 
 /** Returns the same method under its name in once.proto, if it has one. Other groups and the trail see etcd's name. */

@@ -5,11 +5,12 @@
  *
  * Its calls begin in the process of the replica, so they also reach one that has just started or is cut off.
  */
+import { etcdPathOf } from '../../api/once.js';
 import type { EncodeStreamed, MethodContext } from '../../api/call/context.js';
 import { callUnary, type Endpoint } from '../../api/call/pipeline.js';
 import type { ServiceBackend } from '../../replica/requests/service-backend.js';
 import { toCallError } from '../../rpc/call-error.js';
-import { metadataOf } from '../../rpc/metadata.js';
+import { metadataOf, requestIdKey, requestStartKey } from '../../rpc/metadata.js';
 import { bufferOf } from '../../runtime/bytes.js';
 import { Cancellation } from '../../runtime/cancellation.js';
 import type { Random } from '../../runtime/random.js';
@@ -17,6 +18,7 @@ import type { ClientEnds } from '../clusters/api-transport.js';
 import type { SimulatedApi } from '../clusters/api.js';
 import type { SimulatedProcess } from '../core/process.js';
 import type { Simulation } from '../core/simulation.js';
+import { epochMs } from '../monitors/trail-times.js';
 import {
   belongsToRootGroup,
   changes,
@@ -125,7 +127,7 @@ export class Stranger {
     // A group learns of Auth from group 1, and is open until then.
     const isProtected = this.isProtected(replica.identity.clusterId);
     for (const method of table.methods)
-      if (method.permission !== 'none' && (isProtected || belongsToRootGroup(method.path)))
+      if (method.permission !== 'none' && (isProtected || belongsToRootGroup(etcdPathOf(method.path))))
         this.#call(target, method, callLimitMs, !localMethods.has(method.path));
   }
 
@@ -139,8 +141,10 @@ export class Stranger {
       else if (isForbidden) this.#report(`${path} at ${host} succeeded without credentials`);
     };
     // The empty message is a valid encoding of every request.
-    const request = reads.get(path) ?? changes.get(path) ?? Buffer.alloc(0);
-    const context = { metadata: metadataOf({}), connection: this, signal };
+    const request = reads.get(path) ?? changes.get(etcdPathOf(path)) ?? Buffer.alloc(0);
+    const startMs = Math.floor(epochMs + this.simulation.time.nowMs);
+    const key = { [requestIdKey]: `stranger ${path}`, [requestStartKey]: String(startMs) };
+    const context = { metadata: metadataOf(method.needsStart ? key : {}), connection: this, signal };
     exchange(method, request, context, onResponse).catch((error: unknown) => {
       signal.abort();
       const { code, message } = toCallError(error);
