@@ -40,7 +40,8 @@ export const noMessage: Buffer = Buffer.alloc(0);
 
 /** If an id or a start is missing where it is needed, the name is one that is refused. */
 export function requestNameIn(metadata: MethodContext['metadata'], needsStart = false): string | undefined {
-  const [id, start] = [metadata.get(requestIdKey), metadata.get(requestStartKey)];
+  const id = metadata.get(requestIdKey);
+  const start = metadata.get(requestStartKey);
   return start === undefined && !needsStart ? id : requestName(id ?? '', start ?? '');
 }
 

@@ -213,7 +213,8 @@ export class RecentRequests {
 
   view(): RequestsView {
     const { first, second } = this.#sum;
-    const [queuesSum, requests] = [{ first, second }, inOrder(this.#all())];
+    const queuesSum = { first, second };
+    const requests = inOrder(this.#all());
     return { size: this.size, sum: this.sum, queuesSum, requests, kept: this.kept.view() };
   }
 

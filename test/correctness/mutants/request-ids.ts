@@ -12,7 +12,8 @@ const breaking =
 
 const never = 'R8: a call that states its start never runs again';
 const minute = 'R8: a request id is remembered for a minute';
-const [simulated, directed] = [breaking(never), breaking(never, 'sim/late-attempts')];
+const simulated = breaking(never);
+const directed = breaking(never, 'sim/late-attempts');
 const kept = 'state/sessions/kept-requests';
 const ages = 'replica/requests/request-ages';
 
