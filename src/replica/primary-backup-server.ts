@@ -15,7 +15,7 @@ import { defaultRequestLimits, type SessionParameters } from '../state/limits.js
 import { KeyValueStateMachine, type ApplyObserver } from '../state/machine.js';
 import type { Result } from '../state/operation.js';
 import { ReadView } from '../state/reads/read-view.js';
-import { withMembership } from '../state/versions.js';
+import { primaryBackupVersion } from '../state/versions.js';
 import { WaitingResponses } from '../state/reads/waiting-responses.js';
 import { KeyValueFrontend } from './requests/frontend.js';
 import { ReadProbe } from './health/read-probe.js';
@@ -84,7 +84,7 @@ export class PrimaryBackupServer implements ServiceBackend {
       newState: () =>
         new KeyValueStateMachine({
           // This engine sets no limits, and servers of the previous release can load this version.
-          initialStateVersion: withMembership.number,
+          initialStateVersion: primaryBackupVersion.number,
           sessionParameters,
           observer,
           ...(onApplied && { onApply: onApplied }),

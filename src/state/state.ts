@@ -5,7 +5,7 @@
 
 import type { Membership } from '../replicated-log/membership.js';
 import { initialAdministration } from './administration.js';
-import { Store } from './legacy/store.js';
+import { Store } from './upgrade/store.js';
 import {
   historyLimitsOf,
   foundersOf,

@@ -1,5 +1,5 @@
 import { clientId, type Request, type Result, type WriteOperation } from '../../src/state/operation.js';
-import { Store } from '../../src/state/legacy/store.js';
+import { Store } from '../../src/state/upgrade/store.js';
 import { serve, type Served } from './served.js';
 import { serveFakeStore } from './execute.js';
 

@@ -1,4 +1,4 @@
-import { versionedStoreOf } from '../legacy/upgrade.js';
+import { versionedStoreOf } from '../upgrade/versioned-store.js';
 import { historyLimitsOf, foundersOf, keptRequestLimitsOf } from '../machine-options.js';
 import { inheritedLimits } from '../quotas/quota.js';
 import { undatedLoss } from '../sessions/forgotten-starts.js';

@@ -15,7 +15,7 @@ import type { ClusterLimits } from '../quotas/quota.js';
 import type { KeptView } from '../sessions/kept-requests.js';
 import { RecentRequests } from '../sessions/recent-requests.js';
 import { Sessions } from '../sessions/sessions.js';
-import { StoreBuilder as TextStoreBuilder } from '../legacy/store.js';
+import { StoreBuilder as TextStoreBuilder } from '../upgrade/store.js';
 import type { StateStore } from '../texts/text-store.js';
 import { VersionedTexts } from '../texts/versioned-texts.js';
 import {
@@ -27,7 +27,7 @@ import {
 } from '../versions.js';
 import { chunkLimitBytes, InvalidSnapshot, UnsupportedSnapshot, type SnapshotHeader } from './format.js';
 import { SnapshotReader } from './reader.js';
-import { hasVersionsOfThree, textsOfThree, threeWithVersions } from '../legacy/version-three.js';
+import { hasVersionsOfThree, textsOfThree, threeWithVersions } from '../upgrade/version-three.js';
 import { decodeChunk, encodeChunk } from './wire.js';
 import { createSnapshot, snapshotChecksum, toHex, type ViewSnapshot } from './writer.js';
 

@@ -14,7 +14,7 @@ import { SessionEntry } from '../sessions/session-entry.js';
 import type { RestoredSession } from '../sessions/sessions.js';
 import { addHashes, type KeptView } from '../sessions/kept-requests.js';
 import { RecentRequests, type RecordedRequest } from '../sessions/recent-requests.js';
-import { countersOfEntries, entryHash } from '../legacy/entries.js';
+import { countersOfEntries, entryHash } from '../upgrade/entries.js';
 import { stateVersionOf } from '../versions.js';
 import { contentChunks, type StateContent } from './chunks.js';
 import {

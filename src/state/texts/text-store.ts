@@ -4,7 +4,7 @@ import type { GetOperation, Result, WriteResult } from '../operation.js';
 import type { StoreSnapshot } from '../snapshot/format.js';
 
 /**
- * The keys and values of the replicated state. `VersionedTexts` is the current implementation, and legacy/ has that of state
+ * The keys and values of the replicated state. `VersionedTexts` is the current implementation, and upgrade/ has that of state
  * versions 1 to 3.
  */
 export interface StateStore {

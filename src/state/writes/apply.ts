@@ -9,7 +9,7 @@ import type { Sliced } from '../../runtime/time-slices.js';
 import { leaseDenial, type Issuer } from '../administration.js';
 import { authChangeItems } from '../auth/auth.js';
 import { bytesWriteOf, type BytesWrite } from '../codec/write-decoder.js';
-import { textHashOf } from '../legacy/write-hash.js';
+import { textHashOf } from '../upgrade/write-hash.js';
 import { recordedRepliesLimitBytes } from '../limits.js';
 import { untilCompacted } from '../mvcc/history.js';
 import { runOperation } from '../mvcc/operation.js';

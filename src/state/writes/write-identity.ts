@@ -2,7 +2,7 @@ import { sameHash, emptyHash, Hasher, type Hash64 } from '../../runtime/hash.js'
 import { Reader, varintBytes, Writer } from '../../runtime/protobuf.js';
 import { commandTags } from '../codec/encoded-write.js';
 import type { BytesWrite } from '../codec/write-decoder.js';
-import { textHashOf } from '../legacy/write-hash.js';
+import { textHashOf } from '../upgrade/write-hash.js';
 import { hasStart, idIn } from '../sessions/request-name.js';
 import { kindNumbers } from '../sessions/session-entry.js';
 

@@ -1,6 +1,6 @@
 import type { Answer, HistoryEntry } from '../../../src/check/history/history.js';
 import type { Operation } from '../../../src/state/operation.js';
-import { Store } from '../../../src/state/legacy/store.js';
+import { Store } from '../../../src/state/upgrade/store.js';
 import type { Random } from '../../../src/runtime/random.js';
 
 export interface RandomHistoryOptions {

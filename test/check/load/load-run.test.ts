@@ -4,7 +4,7 @@ import { LoadRun, type LoadRunOptions } from '../../../src/check/load/load-run.j
 import { ClerkError } from '../../../src/client/errors.js';
 import type { CallLimits } from '../../../src/client/calls/retry-loop.js';
 import type { WriteOperation } from '../../../src/state/operation.js';
-import { Store } from '../../../src/state/legacy/store.js';
+import { Store } from '../../../src/state/upgrade/store.js';
 import { seededRandom } from '../../../src/runtime/random.js';
 import { randomFor, seed } from '../../correctness/scenarios/report.js';
 import { FakeClock } from '../../support/fake-clock.js';

@@ -7,7 +7,7 @@ import {
   workloadKeys,
 } from '../../../src/check/load/workload.js';
 import type { Operation, WriteOperation } from '../../../src/state/operation.js';
-import { Store } from '../../../src/state/legacy/store.js';
+import { Store } from '../../../src/state/upgrade/store.js';
 import { operationProblem } from '../../../src/state/validate.js';
 import { seededRandom } from '../../../src/runtime/random.js';
 import { randomFor, seed } from '../../correctness/scenarios/report.js';

@@ -7,8 +7,8 @@ import { RecentRequests } from '../../../src/state/sessions/recent-requests.js';
 import { defaultSessionParameters, valueLimitBytes } from '../../../src/state/limits.js';
 import { stateVersionOf } from '../../../src/state/versions.js';
 import type { Command } from '../../../src/state/operation.js';
-import { entryHash } from '../../../src/state/legacy/entries.js';
-import { Store } from '../../../src/state/legacy/store.js';
+import { entryHash } from '../../../src/state/upgrade/entries.js';
+import { Store } from '../../../src/state/upgrade/store.js';
 import { foundedBy } from '../../../src/replicated-log/membership.js';
 import { logsWithDuplicates, session, writeCommand } from '../../support/commands.js';
 import {

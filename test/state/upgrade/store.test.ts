@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { hashText } from '../../../src/state/texts/hashed-text.js';
 import { valueLimitBytes } from '../../../src/state/limits.js';
-import { Store } from '../../../src/state/legacy/store.js';
+import { Store } from '../../../src/state/upgrade/store.js';
 import { chainedHash } from '../../support/reference-fnv.js';
 
 const read = (store: Store, key: string) => store.get({ kind: 'get', key });

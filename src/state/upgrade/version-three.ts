@@ -1,6 +1,6 @@
 import { Store } from './store.js';
 import type { StateStore } from '../texts/text-store.js';
-import { withByteHashes, withVersionedStore, type StateVersion } from '../versions.js';
+import { stateVersionOf, type StateVersion } from '../versions.js';
 import { InvalidSnapshot, type SnapshotHeader } from '../snapshot/format.js';
 
 /**
@@ -8,12 +8,10 @@ import { InvalidSnapshot, type SnapshotHeader } from '../snapshot/format.js';
  * so the current values are all that they could see.
  */
 export const hasVersionsOfThree = ({ formatVersion, stateVersion, revisions }: SnapshotHeader): boolean =>
-  stateVersion === withByteHashes.number &&
-  formatVersion === withVersionedStore.snapshotFormat &&
-  revisions !== undefined;
+  stateVersion === 3 && formatVersion === 2 && revisions !== undefined;
 
 /** The digest in the footer of such a snapshot ends before the limit of the history. */
-export const threeWithVersions: StateVersion = { ...withByteHashes, digestBytes: 104 };
+export const threeWithVersions: StateVersion = { ...stateVersionOf(3), digestBytes: 104 };
 
 /** @throws InvalidSnapshot if the conversion would lose a key */
 export function textsOfThree(versions: StateStore): Store {
