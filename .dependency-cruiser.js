@@ -117,6 +117,41 @@ for (const [position, [folder, below]] of Object.entries(layers).entries()) {
     throw new Error(`src/${folder} must not import src/${later}, which does not precede it in the layers`);
 }
 
+/**
+ * The order inside the three largest folders. A subfolder or file imports only those that precede it. The files at the top level that
+ * are not listed assemble the others, and come last.
+ */
+const orders = {
+  state: `limits.ts upgrade/thresholds.ts versions.ts mvcc messages auth quotas administration.ts import operation.ts machine-options.ts codec sessions
+    validate.ts chunks texts upgrade digest snapshot shards reads usage state.ts parts writes`,
+  replica: `change-follower.ts clock-revision.ts leases queue requests membership engine state-file directory health snapshots shards`,
+  api: `request-throttle.ts traffic access call once.ts table.ts admin kv etcd shards quotas trail usage`,
+};
+
+function orderRules(folder, order) {
+  const names = order.split(/\s+/);
+  const inside = `^src/${folder}/`;
+  const anyOf = (some) => `${inside}(${some.join('|').replaceAll('.', '\\.')})(/|$)`;
+  return [
+    ...names.map((name, position) => ({
+      name: `order-${folder}-${name}`,
+      comment: `Move what src/${folder}/${name} needs to a place that precedes it in the order.`,
+      severity: 'error',
+      from: { path: anyOf([name]) },
+      to: {
+        path: inside,
+        pathNot: [anyOf(names.slice(0, position + 1)), '^src/replica/replica-options\\.ts$'],
+      },
+    })),
+    {
+      name: `every-subfolder-of-${folder}-is-ordered`,
+      severity: 'error',
+      from: { path: `${inside}[^/]+/`, pathNot: anyOf(names) },
+      to: {},
+    },
+  ];
+}
+
 /** Folders whose code receives clock, randomness, network and disk from its caller. */
 const deterministic =
   '^src/(runtime|replicated-log|storage|state|engines|trail|replica|api|client|check|sim)/';
@@ -126,7 +161,7 @@ const adapters = [
   '/(service|[a-z-]+-service)\\.ts$',
   '^src/client/clerk\\.ts$',
   '^src/runtime/crc32\\.ts$',
-  '^src/api/(access/|kv/pipeline-wire|admin/reflection|etcd/snapshot)',
+  '^src/api/(access/|call/owner|kv/pipeline-wire|admin/reflection|etcd/snapshot)',
 ];
 const codecs = [
   '/wire\\.ts$',
@@ -134,7 +169,7 @@ const codecs = [
   '^src/state/(codec/|parts/|writes/entry)',
   '^src/(api|trail)/',
   // The state of shards and the record of a changeover are kept in their messages.
-  '^src/state/import/changeover\\.ts$',
+  '^src/state/messages/',
   '^src/(state|replica|sim)/shards/',
   '^src/sim/(auth|archive|quotas)/',
   '^src/sim/monitors/trail\\.ts$',
@@ -197,6 +232,7 @@ export default {
       from: { path: `^src/${folder}/` },
       to: { path: '^src/', pathNot: `^src/(${[folder, ...below].join('|')})/` },
     })),
+    ...Object.entries(orders).flatMap(([folder, order]) => orderRules(folder, order)),
     {
       name: 'every-folder-has-a-layer',
       severity: 'error',
@@ -227,7 +263,7 @@ export default {
       comment: 'The routing stage and src/api/shards deal with other groups.',
       severity: 'error',
       from: { path: '^src/api/(etcd|kv)/' },
-      to: { path: '/shards/' },
+      to: { path: '/shards/|^src/api/call/(route|placement|copy-memory)\\.ts$' },
     },
     {
       name: 'generated-code-in-adapters-only',

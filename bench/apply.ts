@@ -1,5 +1,5 @@
 import { parseArgs } from 'node:util';
-import { encodeCommand } from '../src/state/codec/command.js';
+import { encodeCommand } from '../src/state/parts/command.js';
 import { defaultSessionParameters } from '../src/state/limits.js';
 import type { ClientId } from '../src/state/operation.js';
 import { KeyValueStateMachine } from '../src/state/machine.js';

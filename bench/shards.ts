@@ -8,7 +8,7 @@ import { Clerk } from '../src/index.js';
 import { parseAddress } from '../src/rpc/address.js';
 import { unaryCall } from '../src/rpc/channel.js';
 import { openClientChannel } from '../src/rpc/client-channel.js';
-import { endless } from '../src/state/shards/spans.js';
+import { endless } from '../src/state/mvcc/spans.js';
 import { StatusClient } from '../src/status/client.js';
 import { growTenfold, keyAt } from '../test/sim/light-groups.js';
 import { leaderOf } from './load/member-client.js';

@@ -5,7 +5,7 @@ import { createInterface } from 'node:readline';
 import { parseArgs } from 'node:util';
 import { fileURLToPath } from 'node:url';
 import { Clerk } from '../src/index.js';
-import { encodeCommand } from '../src/state/codec/command.js';
+import { encodeCommand } from '../src/state/parts/command.js';
 import { defaultSessionParameters } from '../src/state/limits.js';
 import { KeyValueStateMachine } from '../src/state/machine.js';
 import { realClock } from '../src/nodejs/clock.js';

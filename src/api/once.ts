@@ -1,7 +1,7 @@
 import { KVService as keyValues, LeaseService as leases } from '../../gen/synod/once/v1/once.js';
 import type { AccessControl } from './access/access-control.js';
 import { endpointOf, type Endpoint } from './call/pipeline.js';
-import type { Method } from './method.js';
+import type { Method } from './call/method.js';
 
 export const etcdPathOf = (path: string): string => path.replace('synod.once.v1', 'etcdserverpb');
 

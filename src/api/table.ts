@@ -5,7 +5,7 @@ import type { StreamHandler } from '../rpc/handlers.js';
 import type { AccessControl } from './access/access-control.js';
 import type { MethodContext, StreamContext } from './call/context.js';
 import { callUnary, endpointOf, type Endpoint } from './call/pipeline.js';
-import type { Method } from './method.js';
+import type { Method } from './call/method.js';
 import { onceEndpointOf } from './once.js';
 
 /** What a client uses of a generated method definition. */

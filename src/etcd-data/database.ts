@@ -13,7 +13,7 @@ import {
 import { decodeAdministration } from '../state/codec/administration-wire.js';
 import type { ImportAction, ImportedLease } from '../state/import/steps.js';
 import type { ImportedChange } from '../state/mvcc/import.js';
-import type { SnapshotHeader } from '../state/snapshot/format.js';
+import type { SnapshotHeader } from '../state/chunks/format.js';
 import { decodeChunk } from '../state/snapshot/wire.js';
 import type { Entry } from './bolt-format.js';
 import { BoltReader, type ReadableFile } from './bolt-reader.js';

@@ -3,7 +3,7 @@ import { status } from '@grpc/grpc-js';
 import type { AccessControl } from '../api/access/access-control.js';
 import { toEtcdError } from '../api/etcd/errors.js';
 import { grpcPathOf, prefixes, routesOf } from '../api/etcd/http-routes.js';
-import { noteRefusal } from '../api/trail/events.js';
+import { noteRefusal } from '../api/call/trail-events.js';
 import type { CallStatus, MethodHandler, RequestMetadata } from '../grpc-server/call.js';
 import type { HttpApi, HttpExchange } from '../grpc-server/http-exchange.js';
 import { CallError as RequestError } from '../grpc-server/message-reader.js';

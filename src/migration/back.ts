@@ -9,7 +9,7 @@ import { dirname } from 'node:path';
 import { MaintenanceService } from '../../gen/etcdserverpb/rpc.js';
 import type { ApplyResponse } from '../../gen/synod/admin/v1/admin.js';
 import type { Auth } from '../state/auth/auth.js';
-import { hasChangedOver, holdsLeases } from '../state/import/changeover.js';
+import { hasChangedOver, holdsLeases } from '../state/messages/changeover.js';
 import type { FreezeAction } from '../state/import/steps.js';
 import { checkOneSynod } from './addresses.js';
 import { clearAlarm, foreignAlarm, hasAlarm, rejectsWrites } from './alarm.js';

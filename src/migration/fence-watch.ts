@@ -7,7 +7,7 @@
 import { Metadata } from '@grpc/grpc-js';
 import { WatchService } from '../../gen/etcdserverpb/rpc.js';
 import { duplexCall } from '../rpc/channel.js';
-import type { Changeover } from '../state/import/changeover.js';
+import type { Changeover } from '../state/messages/changeover.js';
 import { clearAlarm, lapseOf, raiseAlarm } from './alarm.js';
 import type { FenceOptions } from './conditions.js';
 import { poll } from './endpoints.js';

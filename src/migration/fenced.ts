@@ -1,12 +1,12 @@
 /**
- * A migration that stops the writes to etcd itself; state/import/changeover.ts has its replicated half. The order of the steps makes it safe
+ * A migration that stops the writes to etcd itself; state/messages/changeover.ts has its replicated half. The order of the steps makes it safe
  * to die anywhere: Synod records the fence before the alarm is raised, and the abort before the alarm is cleared. The step `finish` is the
  * only point of decision. Its outcome can be unknown, so nothing but Synod's response permits clearing the alarm.
  */
 
 import type { ApplyResponse } from '../../gen/synod/admin/v1/admin.js';
 import { initialAuth, type Auth } from '../state/auth/auth.js';
-import { ChangeoverPhase, hasChangedOver, isFencing, type Changeover } from '../state/import/changeover.js';
+import { ChangeoverPhase, hasChangedOver, isFencing, type Changeover } from '../state/messages/changeover.js';
 import { checkTwoClusters } from './addresses.js';
 import { clearAlarm, foreignAlarm, hasAlarm, raiseAlarm, rejectsWrites } from './alarm.js';
 import { authChanges } from './auth-changes.js';

@@ -10,7 +10,7 @@ import {
   type AuthStamp,
   type Changeover,
   type FenceObservation,
-} from '../state/import/changeover.js';
+} from '../state/messages/changeover.js';
 import type { FenceOptions } from './conditions.js';
 import { importStateOf, sendStep } from './copy.js';
 import { MigrationError, OtherMove, poll } from './endpoints.js';

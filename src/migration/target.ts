@@ -1,7 +1,7 @@
 // What the state of Synod forbids a trial or a move.
 
 import type { ApplyResponse } from '../../gen/synod/admin/v1/admin.js';
-import { hasChangedOver, isFencing } from '../state/import/changeover.js';
+import { hasChangedOver, isFencing } from '../state/messages/changeover.js';
 import { OtherMove } from './endpoints.js';
 
 /** Describes a return to etcd; undefined if there is none. */

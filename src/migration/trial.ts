@@ -6,7 +6,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ApplyResponse, Proof } from '../../gen/synod/admin/v1/admin.js';
 import type { CallCode } from '../rpc/call-error.js';
-import { hasChangedOver, isFencing } from '../state/import/changeover.js';
+import { hasChangedOver, isFencing } from '../state/messages/changeover.js';
 import { checkTwoClusters } from './addresses.js';
 import { compareKeys } from './compare.js';
 import { Copy, importStateOf, isRestricted, type MigrationOptions } from './copy.js';

@@ -6,7 +6,7 @@
 
 import { AuthService } from '../../gen/etcdserverpb/rpc.js';
 import { initialAuth, type Auth } from '../state/auth/auth.js';
-import type { AuthStamp } from '../state/import/changeover.js';
+import type { AuthStamp } from '../state/messages/changeover.js';
 import { authChanges } from './auth-changes.js';
 import { isLoginRefusal, MigrationError } from './endpoints.js';
 import type { EtcdServer } from './server.js';

@@ -3,7 +3,7 @@ import type { RequestListener } from 'node:http';
 import type { GetStatusRequest, GetStatusResponse } from '../../gen/synod/inspect/v1/inspect.js';
 import type { AccessControl } from '../api/access/access-control.js';
 import type { MethodTable } from '../api/table.js';
-import type { ServiceBackend } from '../replica/requests/service-backend.js';
+import type { ServiceBackend } from '../replica/service-backend.js';
 import { clusterView } from './cluster-view.js';
 import type { EventLog } from './events.js';
 import { Feed, statusSource, type StatusSource } from './feed.js';

@@ -4,7 +4,7 @@ import { z } from 'zod';
 import type { AccessControl, Credentials } from '../api/access/access-control.js';
 import { KeySet } from '../state/auth/key-set.js';
 import { oneKey, withPrefix } from '../state/mvcc/key-range.js';
-import type { ServiceBackend } from '../replica/requests/service-backend.js';
+import type { ServiceBackend } from '../replica/service-backend.js';
 import { isLoopback } from '../rpc/address.js';
 import { CallError, toCallError } from '../rpc/call-error.js';
 import { binary } from './binary.js';

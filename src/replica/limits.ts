@@ -1,6 +1,6 @@
 import type { PeerRegistry } from '../replicated-log/peer-registry.js';
 import type { CancelSignal } from '../runtime/cancellation.js';
-import { encodeCommand } from '../state/codec/command.js';
+import { encodeCommand } from '../state/parts/command.js';
 import {
   areSameRequestLimits,
   defaultRequestLimits,
@@ -11,7 +11,7 @@ import type { KeyValueStateMachine } from '../state/machine.js';
 import { untilCompacted } from '../state/mvcc/history.js';
 import { applyLimitsCommand, hasAlarm, usedBytes, type SetLimits } from '../state/quotas/quota.js';
 import { sizeText } from '../state/shards/room.js';
-import { allKeys, quotedKey } from '../state/shards/spans.js';
+import { allKeys, quotedKey } from '../state/mvcc/spans.js';
 import { addSpace, firstCursor, spaceSums, type SpaceCursor } from '../state/usage/space.js';
 import type { ProposableLog } from './requests/frontend.js';
 import type { HelloProtocol, LimitsProposal } from './membership/handshake.js';

@@ -4,7 +4,7 @@ import { KeyValueStateMachine } from '../state/machine.js';
 import { Trail } from '../trail/trail.js';
 import type { DivergenceDetector } from './health/divergence.js';
 import { epochsOf } from './membership/manager.js';
-import { MembershipStore } from './membership/membership-store.js';
+import { MembershipStore } from './directory/membership-store.js';
 import type { ReplicaSettings } from './replica-options.js';
 
 export const newState = (

@@ -20,7 +20,7 @@ import { WaitingResponses } from '../state/reads/waiting-responses.js';
 import { KeyValueFrontend } from './requests/frontend.js';
 import { ReadProbe } from './health/read-probe.js';
 import type { RequestQueue } from './queue/request-queue.js';
-import type { BackendIdentity, ServiceBackend } from './requests/service-backend.js';
+import type { BackendIdentity, ServiceBackend } from './service-backend.js';
 import { readyToSave, snapshotChunks } from './snapshots/provider.js';
 import type { TransferChunk } from './snapshots/transfer.js';
 import type { ReplicaStatus, ViewStatus } from './status.js';

@@ -1,6 +1,6 @@
 import type { CancelSignal } from '../runtime/cancellation.js';
 import { defaultSliceLimits, SliceBudget, TimeSlices, type Sliced } from '../runtime/time-slices.js';
-import { encodeCommand } from '../state/codec/command.js';
+import { encodeCommand } from '../state/parts/command.js';
 import type { KeyValueStateMachine } from '../state/machine.js';
 import { withPrefix, type KeyRange } from '../state/mvcc/key-range.js';
 import type { VersionReader } from '../state/mvcc/reader.js';

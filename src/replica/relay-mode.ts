@@ -6,9 +6,9 @@
 import type { CancelSignal } from '../runtime/cancellation.js';
 import type { Clock } from '../runtime/clock.js';
 import type { Logger } from '../runtime/logger.js';
-import { hasChangedOver, isFencing } from '../state/import/changeover.js';
+import { hasChangedOver, isFencing } from '../state/messages/changeover.js';
 import type { ImportAction } from '../state/import/steps.js';
-import type { ServiceBackend } from './requests/service-backend.js';
+import type { ServiceBackend } from './service-backend.js';
 
 export type RelayMode = 'holding' | 'relaying' | 'serving';
 

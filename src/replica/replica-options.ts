@@ -1,5 +1,5 @@
 import type { HistoryLimits } from '../state/mvcc/history.js';
-import type { ProtectionGaps } from '../state/auth/protection.js';
+import type { ProtectionGaps } from '../state/protection.js';
 import type { KeptRequestLimits, SessionParameters } from '../state/limits.js';
 import type { ApplyObserver } from '../state/machine.js';
 import type { Incarnation, ReplicaId } from '../replicated-log/ids.js';

@@ -111,3 +111,6 @@ export const clientCancelled = (): CallError =>
     reason: 'UNKNOWN',
     message: 'the client cancelled the stream or disconnected',
   });
+
+/** An error that reaches the client as it is, whichever API it has called. */
+export class FinalError extends CallError {}

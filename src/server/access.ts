@@ -5,10 +5,10 @@ import { acceptingLaterRevisions, SimpleTokens, type Tokens } from '../api/acces
 import { authErrors } from '../api/etcd/errors.js';
 import { realClock } from '../nodejs/clock.js';
 import { realRandom } from '../nodejs/random.js';
-import type { ServiceBackend } from '../replica/requests/service-backend.js';
+import type { ServiceBackend } from '../replica/service-backend.js';
 import { isLoopback } from '../rpc/address.js';
 import { errorMessage } from '../runtime/errors.js';
-import type { ProtectionGaps } from '../state/auth/protection.js';
+import type { ProtectionGaps } from '../state/protection.js';
 import { BcryptPasswords } from './bcrypt.js';
 import type { NodeConfig } from './config.js';
 import { bcryptCosts, defaultTokenTtlMs } from '../bootstrap/defaults.js';

@@ -4,7 +4,7 @@ import { createSigner, createVerifier } from 'fast-jwt';
 import { z } from 'zod';
 import { shownName, storedName } from '../api/access/stored-users.js';
 import type { Claim, Tokens } from '../api/access/tokens.js';
-import { notOffered } from '../api/etcd/errors.js';
+import { notOffered } from '../api/call/errors.js';
 import { durationMsOf } from '../runtime/duration.js';
 import { readProblem } from '../runtime/secrets.js';
 

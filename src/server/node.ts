@@ -1,7 +1,7 @@
 import type { Client } from '@grpc/grpc-js';
 import type { AccessControl } from '../api/access/access-control.js';
 import type { Health } from '../api/admin/health.js';
-import type { ServiceBackend } from '../replica/requests/service-backend.js';
+import type { ServiceBackend } from '../replica/service-backend.js';
 import type { Address } from '../rpc/address.js';
 import { clientKeepAlive } from '../rpc/keep-alive.js';
 import { Server } from '../rpc/server.js';

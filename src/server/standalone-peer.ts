@@ -1,7 +1,7 @@
 import type { Client, Interceptor } from '@grpc/grpc-js';
 import { realClock } from '../nodejs/clock.js';
-import { engineJournal, piggybackPeerRecords } from '../replica/membership/membership-store.js';
-import { recordedPeers } from '../replica/membership/peer-records.js';
+import { engineJournal, piggybackPeerRecords } from '../replica/directory/membership-store.js';
+import { recordedPeers } from '../replica/directory/peer-records.js';
 import { replicaId, type ReplicaId } from '../replicated-log/ids.js';
 import { PeerRegistry } from '../replicated-log/peer-registry.js';
 import { parseAddress } from '../rpc/address.js';

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { recordProtection, reportMissingProtection } from '../api/access/protection.js';
+import { recordProtection, reportMissingProtection } from '../api/admin/protection.js';
 import { compactByPolicy } from '../api/etcd/auto-compaction.js';
 import { databaseSize } from '../api/etcd/maintenance.js';
 import { realClock } from '../nodejs/clock.js';

@@ -1,8 +1,8 @@
 import type { SliceBudget, Sliced } from '../runtime/time-slices.js';
 import { formerWriteGrant, grantsOf, initialAuth, type Auth } from './auth/auth.js';
 import { canWithdraw, changeAuth, type AuthChange } from './auth/changes.js';
-import type { Changeover, Freeze, ImportSource, Relays } from './import/changeover.js';
-import { LeaseCoverage } from './reads/lease-coverage.js';
+import type { Changeover, Freeze, ImportSource, Relays } from './messages/changeover.js';
+import { LeaseCoverage } from './auth/lease-coverage.js';
 import type { ImportedChange, ImportedPart } from './mvcc/import.js';
 import type { StoreOperation } from './mvcc/operation.js';
 import type { VersionedStore } from './mvcc/store.js';
@@ -10,8 +10,8 @@ import type { StoreRefusal, TransactionOperation } from './mvcc/transaction.js';
 import type { LeaseId } from './mvcc/version.js';
 import type { PrefixUse } from './quotas/meter.js';
 import type { QuotaTable } from './quotas/table.js';
-import type { Owner } from './sessions/owner.js';
-import type { DataOrigin, Sharding, ShardMap } from './shards/messages.js';
+import type { Owner } from './auth/owner.js';
+import type { DataOrigin, Sharding, ShardMap } from './messages/shards.js';
 import type { StateVersion } from './versions.js';
 
 /** The part of the replicated state that decides who may use which keys of the store, from state version 7 on. Immutable. */

@@ -39,7 +39,7 @@ import type { RecentRequests } from './sessions/recent-requests.js';
 import { Sessions } from './sessions/sessions.js';
 import { configureStore } from './shards/commands.js';
 import { turnIntoCopies } from './shards/leases.js';
-import type { DataOrigin, Sharding } from './shards/messages.js';
+import type { DataOrigin, Sharding } from './messages/shards.js';
 import { withOrigin } from './shards/origin.js';
 import { isAmplified, postponedResultOf, slotLimitBytes, spendIfShort } from './slot-cost.js';
 import { prefetchSlot } from './slot-prefetch.js';

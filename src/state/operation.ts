@@ -5,11 +5,11 @@ import type { StoreOperation } from './mvcc/operation.js';
 import type { Outcome, StoreRefusal } from './mvcc/transaction.js';
 import type { LeaseId } from './mvcc/version.js';
 import type { MemberCommand, MemberResult } from '../replicated-log/membership.js';
-import type { Owner } from './sessions/owner.js';
+import type { Owner } from './auth/owner.js';
 import type { LimitsCommand } from './quotas/quota.js';
 import type { CountPrefix } from './quotas/meter.js';
 import type { QuotaChange } from './quotas/table.js';
-import type { ShardCommand, ShardResult } from './shards/messages.js';
+import type { ShardCommand, ShardResult } from './messages/shards.js';
 
 declare const brand: unique symbol;
 

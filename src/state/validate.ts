@@ -1,4 +1,5 @@
 import { keyLimitBytes, requestIdLimitBytes, valueLimitBytes } from './limits.js';
+import type { LeaseId } from './mvcc/version.js';
 import { idIn } from './sessions/request-name.js';
 import type { Operation, Session } from './operation.js';
 
@@ -42,3 +43,6 @@ export function sessionProblem(
     ? undefined
     : `sequence ${sequence} is outside ${acknowledgedThrough + 1} to ${highest}, the ${sequenceWindow} above acknowledged_through`;
 }
+
+export const leaseProblem = (id: LeaseId): string | undefined =>
+  id === '0' ? 'the number 0 stands for no lease' : undefined;

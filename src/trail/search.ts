@@ -12,7 +12,7 @@ import { toBinaryString } from '../runtime/bytes.js';
 import type { Clock } from '../runtime/clock.js';
 import { crc32 } from '../runtime/crc32.js';
 import { TimeSlices } from '../runtime/time-slices.js';
-import { includes, type Span } from '../state/shards/spans.js';
+import { includes, type Span } from '../state/mvcc/spans.js';
 import type { Disk } from '../storage/disk.js';
 import { rangeLimitBytes } from './changed-keys.js';
 import { readStart, type TrailFile } from './files.js';

@@ -4,7 +4,7 @@ import { taskRunner } from '../../src/api/call/pipeline.js';
 import { execute } from '../../src/api/kv/methods.js';
 import { realClock } from '../../src/nodejs/clock.js';
 import { RequestQueue } from '../../src/replica/queue/request-queue.js';
-import type { Frontend } from '../../src/replica/requests/service-backend.js';
+import type { Frontend } from '../../src/replica/requests/proposal.js';
 import type { CallError } from '../../src/rpc/call-error.js';
 import { metadataOf } from '../../src/rpc/metadata.js';
 import { MemoryPlan } from '../../src/runtime/memory-plan.js';

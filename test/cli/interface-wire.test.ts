@@ -7,7 +7,7 @@ import { initialAdministration } from '../../src/state/administration.js';
 import { Unidentified } from '../../src/api/access/unidentified.js';
 import { closedToClients } from '../../src/api/call/errors.js';
 import { memberErrors, refusalError as storeRefusalError } from '../../src/api/etcd/errors.js';
-import { checkOneUnit, NotHere, SessionElsewhere } from '../../src/api/shards/placement.js';
+import { checkOneUnit, NotHere, SessionElsewhere } from '../../src/api/call/placement.js';
 import {
   invalidArgument,
   logCallError,
@@ -27,7 +27,7 @@ import {
   pipelineFrameLimitOperations,
   valueLimitBytes,
 } from '../../src/state/limits.js';
-import type { Sharding } from '../../src/state/shards/messages.js';
+import type { Sharding } from '../../src/state/messages/shards.js';
 import { thrown } from '../support/rejection.js';
 import { quoted, section, table } from './interface-page.js';
 

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { toEtcdError } from '../../src/api/etcd/errors.js';
-import { unary } from '../../src/api/method.js';
+import { unary } from '../../src/api/call/method.js';
 import type { ServerCall } from '../../src/grpc-server/call.js';
 import { frameType, setting } from '../../src/grpc-server/frames.js';
 import { queueLimitBytes } from '../../src/grpc-server/send-queue.js';

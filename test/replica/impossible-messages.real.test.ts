@@ -15,7 +15,7 @@ import { PaxosPeerServiceService as paxos } from '../../gen/synod/paxos/v1/paxos
 import type { Header } from '../../gen/synod/peer/v1/header.js';
 import { PeerServiceService as peerService } from '../../gen/synod/peer/v1/peer.js';
 import { Clerk } from '../../src/client/clerk.js';
-import { encodeCommand } from '../../src/state/codec/command.js';
+import { encodeCommand } from '../../src/state/parts/command.js';
 import { defaultSessionParameters } from '../../src/state/limits.js';
 import type { EngineName } from '../../src/replica/engine/engine.js';
 import { incarnation, replicaId } from '../../src/replicated-log/ids.js';

@@ -9,10 +9,10 @@ import {
 } from '../../src/replicated-log/membership.js';
 import { PeerRegistry } from '../../src/replicated-log/peer-registry.js';
 import { addressOfUrl, ownUrls, type Route } from '../../src/replicated-log/peer-urls.js';
-import { encodeCommand } from '../../src/state/codec/command.js';
+import { encodeCommand } from '../../src/state/parts/command.js';
 import { defaultSessionParameters as sessionParameters } from '../../src/state/limits.js';
 import { KeyValueStateMachine } from '../../src/state/machine.js';
-import { membershipFromWire, membershipToWire } from '../../src/state/parts/members.js';
+import { membershipFromWire, membershipToWire } from '../../src/state/codec/membership-wire.js';
 import { FakeClock } from '../support/fake-clock.js';
 
 const [one, two] = [replicaId(1), replicaId(2)];

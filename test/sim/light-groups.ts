@@ -15,7 +15,7 @@ import { silentLogger } from '../../src/runtime/logger.js';
 import { seededRandom } from '../../src/runtime/random.js';
 import { SimulatedProcess } from '../../src/sim/core/process.js';
 import { VirtualTime } from '../../src/sim/core/virtual-time.js';
-import { encodeCommand } from '../../src/state/codec/command.js';
+import { encodeCommand } from '../../src/state/parts/command.js';
 import { defaultSessionParameters } from '../../src/state/limits.js';
 import { KeyValueStateMachine } from '../../src/state/machine.js';
 import { hashBytes } from '../../src/state/mvcc/version.js';

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { encodeCommand } from '../../src/state/codec/command.js';
+import { encodeCommand } from '../../src/state/parts/command.js';
 import type { EngineName } from '../../src/replica/engine/engine.js';
 import { incarnation, replicaId } from '../../src/replicated-log/ids.js';
 import { isSettled, latestEpoch, type Epoch } from '../../src/replicated-log/membership.js';

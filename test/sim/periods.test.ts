@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import type { HistoryEntry } from '../../src/check/history/history.js';
-import { encodeCommand } from '../../src/state/codec/command.js';
+import { encodeCommand } from '../../src/state/parts/command.js';
 import type { Operation, WriteOperation } from '../../src/state/operation.js';
 import { ApplyOrder } from '../../src/sim/monitors/apply-order.js';
 import { repeatedWrite, splitHistory, type Period } from '../../src/sim/periods.js';

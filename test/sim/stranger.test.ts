@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { AuthService, KVService, MaintenanceService, WatchService } from '../../gen/etcdserverpb/rpc.js';
-import { recordProtection } from '../../src/api/access/protection.js';
+import { recordProtection } from '../../src/api/admin/protection.js';
 import { internalCall } from '../../src/api/call/call.js';
 import { taskRunner } from '../../src/api/call/pipeline.js';
 import { changeTask, unchanged } from '../../src/api/call/task.js';

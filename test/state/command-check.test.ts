@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 import { expect } from 'chai';
-import { encodeCommand } from '../../src/state/codec/command.js';
+import { encodeCommand } from '../../src/state/parts/command.js';
 import { commandProblem } from '../../src/state/command-check.js';
 import { defaultSessionParameters } from '../../src/state/limits.js';
 import type { StoreOperation } from '../../src/state/mvcc/operation.js';

@@ -1,6 +1,6 @@
 import type { Issuer } from '../../src/state/administration.js';
 import { noArguments, type AuthChange } from '../../src/state/auth/changes.js';
-import { encodeCommand } from '../../src/state/codec/command.js';
+import { encodeCommand } from '../../src/state/parts/command.js';
 import { encodeIssuer } from '../../src/state/codec/issuer.js';
 import { defaultSessionParameters } from '../../src/state/limits.js';
 import { KeyValueStateMachine } from '../../src/state/machine.js';

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import * as fc from 'fast-check';
 import { Command } from '../../gen/synod/kv/v1/command.js';
 import { GetRequest, GetResponse, KVServiceService, PutRequest } from '../../gen/synod/kv/v1/kv.js';
-import { encodeCommand } from '../../src/state/codec/command.js';
+import { encodeCommand } from '../../src/state/parts/command.js';
 import { encodeWriteCommand } from '../../src/state/codec/encoded-write.js';
 import { keyLimitBytes } from '../../src/state/limits.js';
 import { clientId, type Session, type WriteOperation } from '../../src/state/operation.js';

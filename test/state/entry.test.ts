@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 import { expect } from 'chai';
-import { decodeCommand, encodeCommand } from '../../src/state/codec/command.js';
+import { decodeCommand, encodeCommand } from '../../src/state/parts/command.js';
 import { encodeWrite, encodeWriteCommand, withBatchSession } from '../../src/state/codec/encoded-write.js';
 import { encodeIssuer } from '../../src/state/codec/issuer.js';
 import { encodeStoreOperation } from '../../src/state/codec/store-wire.js';

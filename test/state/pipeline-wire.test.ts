@@ -9,7 +9,7 @@ import {
 import { pipelineMethod as clientMethod } from '../../src/client/calls/pipeline-service.js';
 import { encodeWrite } from '../../src/state/codec/encoded-write.js';
 import { clientId, type Operation, type Result } from '../../src/state/operation.js';
-import type { OperationFrame, ReceivedFrame, ResultFrame } from '../../src/state/pipeline-frame.js';
+import type { OperationFrame, ReceivedFrame, ResultFrame } from '../../src/state/codec/pipeline-frame.js';
 import {
   encodeOperationFrame,
   readOperationFrame,

@@ -7,7 +7,7 @@ import { createHash } from 'node:crypto';
 import { Step, type ShardCommand } from '../../gen/synod/shard/v1/state.js';
 import { mapCommand } from '../../src/replica/shards/local-group.js';
 import { replicaId, incarnation } from '../../src/replicated-log/ids.js';
-import { encodeCommand } from '../../src/state/codec/command.js';
+import { encodeCommand } from '../../src/state/parts/command.js';
 import { withBatchSession } from '../../src/state/codec/encoded-write.js';
 import { encodeIssuer } from '../../src/state/codec/issuer.js';
 import type { ImportAction } from '../../src/state/import/steps.js';

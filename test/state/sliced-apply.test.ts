@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import * as fc from 'fast-check';
 import { defaultSliceLimits, SliceBudget, type SliceLimits } from '../../src/runtime/time-slices.js';
 import { noArguments } from '../../src/state/auth/changes.js';
-import { encodeCommand } from '../../src/state/codec/command.js';
+import { encodeCommand } from '../../src/state/parts/command.js';
 import { defaultSessionParameters } from '../../src/state/limits.js';
 import { KeyValueStateMachine } from '../../src/state/machine.js';
 import { unlimited, withPrefix } from '../../src/state/mvcc/key-range.js';

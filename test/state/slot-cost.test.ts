@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { SliceBudget, defaultSliceLimits } from '../../src/runtime/time-slices.js';
-import { encodeCommand } from '../../src/state/codec/command.js';
+import { encodeCommand } from '../../src/state/parts/command.js';
 import { defaultSessionParameters } from '../../src/state/limits.js';
 import { KeyValueStateMachine } from '../../src/state/machine.js';
 import { oneKey, withPrefix } from '../../src/state/mvcc/key-range.js';

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import * as fc from 'fast-check';
-import { encodeCommand, UnknownCommand } from '../../src/state/codec/command.js';
+import { encodeCommand, UnknownCommand } from '../../src/state/parts/command.js';
 import { defaultSessionParameters, valueLimitBytes } from '../../src/state/limits.js';
 import { stateVersions, UnsupportedVersion } from '../../src/state/versions.js';
 import type { Command, Result } from '../../src/state/operation.js';

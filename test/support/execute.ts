@@ -6,7 +6,7 @@ import { execute as executeAs, keyValueMethods, keyValueService } from '../../sr
 import type { OperationObserver } from '../../src/api/kv/pipeline.js';
 import { realClock } from '../../src/nodejs/clock.js';
 import { RequestQueue } from '../../src/replica/queue/request-queue.js';
-import type { Frontend, Proposal } from '../../src/replica/requests/service-backend.js';
+import type { Frontend, Proposal } from '../../src/replica/requests/proposal.js';
 import { clusterKey, metadataOf } from '../../src/rpc/metadata.js';
 import type { Server } from '../../src/rpc/server.js';
 import type { CancelSignal } from '../../src/runtime/cancellation.js';

@@ -1,4 +1,4 @@
-import { encodeCommand } from '../../src/state/codec/command.js';
+import { encodeCommand } from '../../src/state/parts/command.js';
 import type { SessionParameters } from '../../src/state/limits.js';
 import type { Command, Result } from '../../src/state/operation.js';
 import { KeyValueStateMachine, type KeyValueStateOptions } from '../../src/state/machine.js';

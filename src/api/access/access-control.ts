@@ -1,11 +1,11 @@
-import { CallError } from '../../rpc/call-error.js';
+import type { RequestMetadata } from '../../grpc-server/call.js';
+import { CallError, FinalError } from '../../rpc/call-error.js';
 import { certificateName } from '../../rpc/certificate-name.js';
 import { loginKey } from '../../rpc/metadata.js';
+import type { CancelSignal } from '../../runtime/cancellation.js';
 import type { Administration } from '../../state/administration.js';
-import { missingProtection, type ProtectionGaps } from '../../state/auth/protection.js';
+import { missingProtection, type ProtectionGaps } from '../../state/protection.js';
 import { everyKey } from '../../state/mvcc/key-range.js';
-import type { MethodContext } from '../call/context.js';
-import { FinalError } from '../call/errors.js';
 import type { AccessFile } from './access-file.js';
 import type { Policy, User } from './policy.js';
 import { Rights } from './rights.js';
@@ -13,7 +13,12 @@ import { storedName, type StoredUsers } from './stored-users.js';
 import { Unidentified } from './unidentified.js';
 
 /** The parts of a call that identify its client. */
-export type Credentials = Pick<MethodContext, 'metadata' | 'connection'>;
+export interface Credentials {
+  readonly metadata: RequestMetadata;
+  readonly connection: object;
+}
+
+type WaitingCall = Credentials & { readonly signal: CancelSignal };
 
 type Identify = () => User | CallError;
 
@@ -110,13 +115,13 @@ export class AccessControl {
   }
 
   /** Waits for the logins and changes that other replicas have acknowledged. Without a leader, the local state has to do. */
-  async catchUp({ signal, connection }: MethodContext): Promise<void> {
+  async catchUp({ signal, connection }: WaitingCall): Promise<void> {
     const replica = this.stored?.replica;
     if (replica?.hasLeader === true) await replica.frontend.read(false, { signal, client: connection });
   }
 
   /** As `catchUp`, but the local state does not do. @throws CallError */
-  async barrier({ signal, connection }: MethodContext, waitsForLeader: boolean): Promise<void> {
+  async barrier({ signal, connection }: WaitingCall, waitsForLeader: boolean): Promise<void> {
     const replica = this.stored?.replica;
     if (replica?.hasLeader === false && !waitsForLeader)
       throw notExecuted('this replica has no contact with a majority of the voters');

@@ -1,4 +1,4 @@
-import type { ServiceBackend } from '../../replica/requests/service-backend.js';
+import type { ServiceBackend } from '../../replica/service-backend.js';
 import { fromBinaryString, toBinaryString } from '../../runtime/bytes.js';
 import { grantsOf, type Auth } from '../../state/auth/auth.js';
 import type { Passwords } from './passwords.js';

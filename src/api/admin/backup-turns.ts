@@ -3,7 +3,7 @@ import type { Clock } from '../../runtime/clock.js';
 import { ampleMemory } from '../../runtime/memory-plan.js';
 import { WaitingPool } from '../../runtime/waiting-pool.js';
 import type { Call } from '../call/call.js';
-import { CopyShare } from '../shards/copy-memory.js';
+import { CopyShare } from '../call/copy-memory.js';
 
 /** What a backup counts for: its unsent parts, and its order of a million keys. */
 const backupBytes = 16 * 2 ** 20;

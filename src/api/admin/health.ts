@@ -7,7 +7,7 @@ import {
 import { CallError } from '../../rpc/call-error.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import type { MethodContext } from '../call/context.js';
-import { responseStream, unary, type Method } from '../method.js';
+import { responseStream, unary, type Method } from '../call/method.js';
 
 export type ServingStatus = 'SERVING' | 'NOT_SERVING';
 

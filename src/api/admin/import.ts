@@ -1,9 +1,9 @@
 import { ImportServiceService as service, type ApplyResponse } from '../../../gen/synod/admin/v1/admin.js';
 import { invalidArgument } from '../../replica/requests/call-errors.js';
-import type { ServiceBackend } from '../../replica/requests/service-backend.js';
+import type { ServiceBackend } from '../../replica/service-backend.js';
 import { CallError } from '../../rpc/call-error.js';
 import { parseField } from '../../rpc/decoding.js';
-import { hasChangedOver, isFencing, openRelays } from '../../state/import/changeover.js';
+import { hasChangedOver, isFencing, openRelays } from '../../state/messages/changeover.js';
 import { importStepFromWire } from '../../state/codec/administration-wire.js';
 import {
   canBeginImport,
@@ -15,8 +15,8 @@ import {
 import { checkAdministration } from '../call/availability.js';
 import { barrier, frontendFor, type Call } from '../call/call.js';
 import { callerOf } from '../call/caller.js';
-import { notUpgraded } from '../etcd/errors.js';
-import { unary, type Method } from '../method.js';
+import { notUpgraded } from '../call/errors.js';
+import { unary, type Method } from '../call/method.js';
 
 const rejected = (message: string): CallError =>
   new CallError({ code: 'FAILED_PRECONDITION', reason: 'BAD_REQUEST', message });

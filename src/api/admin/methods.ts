@@ -7,7 +7,7 @@ import { MembersServiceService as members } from '../../../gen/synod/members/v1/
 import { SnapshotServiceService as snapshots } from '../../../gen/synod/snapshot/v1/snapshot.js';
 import { joinAddressFromWire } from '../../replica/membership/join-wire.js';
 import { logCallError } from '../../replica/requests/call-errors.js';
-import type { ServiceBackend } from '../../replica/requests/service-backend.js';
+import type { ServiceBackend } from '../../replica/service-backend.js';
 import { replicaId, type ReplicaId } from '../../replicated-log/ids.js';
 import { chunkToWire } from '../../replicated-log/wire.js';
 import { CallError } from '../../rpc/call-error.js';
@@ -16,8 +16,8 @@ import { callerOf } from '../call/caller.js';
 import type { Traits } from '../call/context.js';
 import { checkCopyAccess } from '../call/permissions.js';
 import { untimed } from '../call/untimed.js';
-import { responseStream, unary, type Method } from '../method.js';
-import { note } from '../trail/events.js';
+import { responseStream, unary, type Method } from '../call/method.js';
+import { note } from '../call/trail-events.js';
 import type { BackupTurns } from './backup-turns.js';
 
 const forAdmins: Traits = { permission: 'admin', toError: logCallError };

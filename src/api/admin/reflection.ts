@@ -14,7 +14,7 @@ import {
   type ServerReflectionResponse,
 } from '../../../gen/grpc/reflection/v1/reflection.js';
 import { ServerReflectionService as alphaDefinition } from '../../../gen/grpc/reflection/v1alpha/reflection.js';
-import { duplex, type Method } from '../method.js';
+import { duplex, type Method } from '../call/method.js';
 import { RequestThrottle } from '../request-throttle.js';
 
 type Answer = NonNullable<ServerReflectionResponse['messageResponse']>;

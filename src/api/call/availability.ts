@@ -1,8 +1,8 @@
 import { logCallError } from '../../replica/requests/call-errors.js';
 import { LogError } from '../../replicated-log/errors.js';
 import { StoreRefused } from '../../state/reads/read-view.js';
-import { notUpgraded } from '../etcd/errors.js';
-import { checkOneUnit } from '../shards/placement.js';
+import { notUpgraded } from './errors.js';
+import { checkOneUnit } from './placement.js';
 import { barrier, type Call, type CalledReplica } from './call.js';
 import { changeTask, unchanged, type TaskRunner, type TaskStep } from './task.js';
 

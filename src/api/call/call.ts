@@ -1,5 +1,6 @@
-import type { Origin } from '../../replica/requests/origin.js';
-import type { Frontend, ServiceBackend } from '../../replica/requests/service-backend.js';
+import type { Origin } from '../../replica/queue/origin.js';
+import type { Frontend } from '../../replica/requests/proposal.js';
+import type { ServiceBackend } from '../../replica/service-backend.js';
 import { groupKey, metadataOf, requestedCluster, requestIdKey, requestStartKey } from '../../rpc/metadata.js';
 import { Cancellation } from '../../runtime/cancellation.js';
 import type { Session } from '../../state/operation.js';

@@ -1,4 +1,4 @@
-import type { ServiceBackend } from '../../replica/requests/service-backend.js';
+import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { CallError } from '../../rpc/call-error.js';
 import { isClosed, type Administration } from '../../state/administration.js';
 import type { Call } from './call.js';

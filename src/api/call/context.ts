@@ -1,6 +1,6 @@
 import type { FlowControl, MessageInParts, RequestMetadata } from '../../grpc-server/call.js';
-import type { Origin } from '../../replica/requests/origin.js';
-import type { Frontend } from '../../replica/requests/service-backend.js';
+import type { Origin } from '../../replica/queue/origin.js';
+import type { Frontend } from '../../replica/requests/proposal.js';
 import type { Caller } from '../../replicated-log/authors-wire.js';
 import type { Streamed } from '../../rpc/handlers.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';

@@ -1,5 +1,5 @@
 import { checkedDecoder } from '../../rpc/decoding.js';
-import type { Handler, Method } from '../method.js';
+import type { Handler, Method } from './method.js';
 
 /** A message of 2 bytes takes up to 450 bytes of heap, so the length of a request does not bound its memory. */
 const messagesLimit = 250_000;

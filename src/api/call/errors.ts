@@ -1,8 +1,5 @@
-import { CallError } from '../../rpc/call-error.js';
+import { CallError, FinalError } from '../../rpc/call-error.js';
 import { closureOf, type Administration } from '../../state/administration.js';
-
-/** An error that reaches the client as it is, whichever API it has called. */
-export class FinalError extends CallError {}
 
 /** A request was not executed because of another group, so another replica of this one would not help. */
 export class GroupUnavailable extends CallError {
@@ -10,6 +7,14 @@ export class GroupUnavailable extends CallError {
     super({ code: 'UNAVAILABLE', reason: 'NOT_PROPOSED', message: `not executed: ${problem}` });
   }
 }
+
+/** The error of what Synod does not offer. */
+export const notOffered = (message: string): CallError =>
+  new CallError({ code: 'UNIMPLEMENTED', reason: 'NOT_AVAILABLE', message });
+
+/** The error of what needs a later state version. */
+export const notUpgraded = (what: string): CallError =>
+  notOffered(`${what} until all replicas are upgraded and run without --hold-state-version`);
 
 export const noLeaderText = 'etcdserver: no leader';
 

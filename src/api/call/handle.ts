@@ -1,17 +1,17 @@
 import { rangeCost } from '../../replica/queue/cost.js';
-import type { Proposal } from '../../replica/requests/service-backend.js';
+import type { Proposal } from '../../replica/requests/proposal.js';
 import { CallError } from '../../rpc/call-error.js';
 import { isClosed } from '../../state/administration.js';
 import type { EncodedStoreOperation, EncodedWrite } from '../../state/codec/encoded-write.js';
 import { encodeIssuer } from '../../state/codec/issuer.js';
 import type { Session } from '../../state/operation.js';
-import { noOwner, ownerField, type Owner } from '../../state/sessions/owner.js';
+import { noOwner, ownerField, type Owner } from '../../state/auth/owner.js';
 import { StoreRefused, type ReadView } from '../../state/reads/read-view.js';
-import { routeAfterBarrier, routeAfterError } from '../shards/route.js';
+import { routeAfterBarrier, routeAfterError } from './route.js';
 import { frontendFor } from './call.js';
 import { callerOf } from './caller.js';
 import { closedToClients } from './errors.js';
-import { ownerOfCall } from '../access/owner.js';
+import { ownerOfCall } from './owner.js';
 import { checkAgain, confirmRights } from './permissions.js';
 import { onlyKeyOf, type Attempt } from './task.js';
 

@@ -3,15 +3,14 @@
  * the command that enabled Auth, or withdrew a role. A check against it therefore holds only for a response from that same state. Each
  * call is checked before its request is decoded, and again as `Recheck` describes (R23).
  */
-import type { CallError } from '../../rpc/call-error.js';
+import { type CallError, FinalError } from '../../rpc/call-error.js';
 import type { SendReply, StreamHandler } from '../../rpc/handlers.js';
 import { loginKey } from '../../rpc/metadata.js';
 import { noState, type AccessControl } from '../access/access-control.js';
 import type { User } from '../access/policy.js';
-import type { DuplexCall, Handler, Method } from '../method.js';
+import type { DuplexCall, Handler, Method } from './method.js';
 import { rightsOf, type Call } from './call.js';
 import type { EncodeStreamed, Recheck, Reply, StreamContext } from './context.js';
-import { FinalError } from './errors.js';
 
 type Next<Kind> = Extract<Handler<Buffer>, { readonly kind: Kind }>;
 

@@ -6,7 +6,7 @@ import { everyKey } from '../../state/mvcc/key-range.js';
 import type { LeaseId } from '../../state/mvcc/version.js';
 import type { User } from '../access/policy.js';
 import type { KeysOfLease, Rights } from '../access/rights.js';
-import { noteRefusal } from '../trail/events.js';
+import { noteRefusal } from './trail-events.js';
 import { barrier, rightsOf, type Call, type CalledReplica } from './call.js';
 import { closedToClients, GroupUnavailable } from './errors.js';
 import { checkUnreservedId } from './session-request-id.js';

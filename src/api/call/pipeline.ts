@@ -1,14 +1,14 @@
 import type { MessageInParts } from '../../grpc-server/call.js';
 import { responseLost } from '../../replica/requests/call-errors.js';
 import { hasStart } from '../../state/sessions/request-name.js';
-import { toCallError } from '../../rpc/call-error.js';
+import { toCallError, FinalError } from '../../rpc/call-error.js';
 import { MalformedRequest } from '../../rpc/decoding.js';
 import type { SendReply, StreamHandler } from '../../rpc/handlers.js';
 import type { AccessControl } from '../access/access-control.js';
-import type { Handler, Method } from '../method.js';
-import { route, routeCall } from '../shards/route.js';
-import { noteRefusal } from '../trail/events.js';
-import { countTraffic } from '../usage/count-traffic.js';
+import type { Handler, Method } from './method.js';
+import { route, routeCall } from './route.js';
+import { noteRefusal } from './trail-events.js';
+import { countTraffic } from './count-traffic.js';
 import { countLongRequests, takeListTurns } from './admission.js';
 import { checkAvailability } from './availability.js';
 import { callOf, noMessage, requestNameIn, type CalledReplica } from './call.js';
@@ -21,7 +21,7 @@ import {
   type Traits,
 } from './context.js';
 import { decode } from './decode.js';
-import { FinalError, ReadsCompacted } from './errors.js';
+import { ReadsCompacted } from './errors.js';
 import { handle } from './handle.js';
 import { identify } from './identify.js';
 import { checkMemory } from './memory.js';

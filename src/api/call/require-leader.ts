@@ -1,5 +1,5 @@
 import { Cancellation, type CancelSignal } from '../../runtime/cancellation.js';
-import type { Handler, Method } from '../method.js';
+import type { Handler, Method } from './method.js';
 import type { Call } from './call.js';
 import { noLeader } from './errors.js';
 import type { LeaderMonitor } from './leader-monitor.js';

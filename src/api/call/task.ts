@@ -15,8 +15,8 @@ import type { RequestMemory } from '../../state/reads/request-memory.js';
 import { storeOperationProblem } from '../../state/writes/checks.js';
 import type { User } from '../access/policy.js';
 import type { KeysOfLease } from '../access/rights.js';
-import type { RangeReply } from '../etcd/range-encoding.js';
-import type { TrafficCount } from '../usage/traffic-count.js';
+import type { RangeReply } from './range-reply.js';
+import type { TrafficCount } from '../traffic/traffic-count.js';
 import type { Call, CalledReplica } from './call.js';
 import type { Reply } from './context.js';
 

@@ -7,7 +7,7 @@ import {
   type ResponseHeader,
 } from '../../../gen/etcdserverpb/rpc.js';
 import { permissionFromEtcd, permissionToEtcd } from '../../etcd-data/messages.js';
-import type { ServiceBackend } from '../../replica/requests/service-backend.js';
+import type { ServiceBackend } from '../../replica/service-backend.js';
 import { callerNamed } from '../../replicated-log/authors-wire.js';
 import { CallError } from '../../rpc/call-error.js';
 import type { Login } from '../../state/administration.js';
@@ -20,9 +20,10 @@ import { barrier, frontendFor, rightsOf, type Call } from '../call/call.js';
 import type { Traits } from '../call/context.js';
 import { changeTask, unchanged, type TaskRunner } from '../call/task.js';
 import { untimed } from '../call/untimed.js';
-import { unary, type Method } from '../method.js';
-import { note } from '../trail/events.js';
-import { authErrors, notOffered, notUpgraded, refusalError } from './errors.js';
+import { unary, type Method } from '../call/method.js';
+import { note } from '../call/trail-events.js';
+import { notOffered, notUpgraded } from '../call/errors.js';
+import { authErrors, refusalError } from './errors.js';
 import { Headers } from './header.js';
 
 /** bcrypt ignores the rest. */

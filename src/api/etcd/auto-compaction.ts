@@ -1,4 +1,4 @@
-import type { ServiceBackend } from '../../replica/requests/service-backend.js';
+import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import type { Clock } from '../../runtime/clock.js';
 import { isClosed } from '../../state/administration.js';

@@ -8,7 +8,7 @@ import type {
 import { addressFromWire } from '../../replica/membership/handshake-wire.js';
 import type { MemberListing } from '../../replica/membership/handshake.js';
 import { membersRefused, type VoterChange } from '../../replica/membership/operations.js';
-import type { ServiceBackend } from '../../replica/requests/service-backend.js';
+import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { VotersStatus } from '../../replica/status.js';
 import type { Caller } from '../../replicated-log/authors-wire.js';
 import { addressOfUrl, schemeOfUrl, sortedUrls, urlWith } from '../../replicated-log/peer-urls.js';
@@ -16,7 +16,8 @@ import { CallError } from '../../rpc/call-error.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import { stateVersionOf } from '../../state/versions.js';
 import { listedVoters } from '../../replicated-log/listed-voters.js';
-import { memberErrors, notOffered } from './errors.js';
+import { notOffered } from '../call/errors.js';
+import { memberErrors } from './errors.js';
 import { Headers, memberNumber } from './header.js';
 
 export type UrlScheme = 'http' | 'https';

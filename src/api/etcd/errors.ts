@@ -3,25 +3,17 @@ import { CallError, type CallCode, type CallErrorDetails, type CallReason } from
 import { errorMessage } from '../../runtime/errors.js';
 import { ReadExpired, TableDamage } from '../../runtime/table.js';
 import type { StoreRefusal } from '../../state/mvcc/transaction.js';
-import { isPrefixQuotaMessage } from '../../state/quotas/check.js';
+import { isPrefixQuotaMessage } from '../../state/parts/quota-check.js';
 import { quotaCountLimit } from '../../state/limits.js';
 import { StoreRefused } from '../../state/reads/read-view.js';
 import { TooManyKeys } from '../../state/reads/request-memory.js';
 import { NoSpaceError } from '../../storage/disk.js';
 import { StorageFailure } from '../../storage/errors.js';
 import { Unidentified, type CredentialsProblem } from '../access/unidentified.js';
-import { GroupUnavailable, noLeaderText } from '../call/errors.js';
+import { GroupUnavailable, noLeaderText, notOffered } from '../call/errors.js';
 
 const invalid = (message: string): CallError =>
   new CallError({ code: 'INVALID_ARGUMENT', reason: 'BAD_REQUEST', message });
-
-/** The error of what Synod does not offer. */
-export const notOffered = (message: string): CallError =>
-  new CallError({ code: 'UNIMPLEMENTED', reason: 'NOT_AVAILABLE', message });
-
-/** The error of what needs a later state version. */
-export const notUpgraded = (what: string): CallError =>
-  notOffered(`${what} until all replicas are upgraded and run without --hold-state-version`);
 
 const tooMany = 'etcdserver: too many requests';
 const spaceExceeded = 'etcdserver: mvcc: database space exceeded';

@@ -1,5 +1,5 @@
 import { ResponseHeader } from '../../../gen/etcdserverpb/rpc.js';
-import type { ServiceBackend } from '../../replica/requests/service-backend.js';
+import type { ServiceBackend } from '../../replica/service-backend.js';
 import { Hasher } from '../../runtime/hash.js';
 import { tagsOf, Writer } from '../../runtime/protobuf.js';
 

@@ -1,5 +1,5 @@
 import { leaderWaitLimitMs } from '../../replica/requests/leader-wait.js';
-import type { ServiceBackend } from '../../replica/requests/service-backend.js';
+import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { SendReply } from '../../rpc/handlers.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
 import type { StreamContext } from '../call/context.js';

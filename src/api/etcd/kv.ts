@@ -6,7 +6,7 @@ import {
   type RangeRequest,
   type TxnRequest,
 } from '../../../gen/etcdserverpb/rpc.js';
-import type { ServiceBackend } from '../../replica/requests/service-backend.js';
+import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import type { Clock } from '../../runtime/clock.js';
 import { ampleMemory } from '../../runtime/memory-plan.js';
@@ -33,6 +33,7 @@ import { Headers } from './header.js';
 import { ListTail } from './list-tail.js';
 import { encodeLongTransaction } from './long-responses.js';
 import { PageCounts } from './page-counts.js';
+import type { RangeReply } from '../call/range-reply.js';
 import {
   encodeKey,
   encodePut,
@@ -42,7 +43,6 @@ import {
   sentWithin,
   withKeyValues,
   type EncodedReply,
-  type RangeReply,
 } from './range-encoding.js';
 import { checkRange, checkStreamedRange, isShortPage, rangeOf, requestFor, Selection } from './range.js';
 import { checkOperations, checkPut } from './transaction-check.js';

@@ -5,7 +5,7 @@ import type {
   LeaseRevokeResponse,
   LeaseTimeToLiveRequest,
 } from '../../../gen/etcdserverpb/rpc.js';
-import type { ServiceBackend } from '../../replica/requests/service-backend.js';
+import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { SendReply, StreamHandler } from '../../rpc/handlers.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import type { Clock } from '../../runtime/clock.js';
@@ -21,7 +21,7 @@ import { idIn } from '../../state/sessions/request-name.js';
 import { permissionDenied, type Rights } from '../access/rights.js';
 import { rightsOf, type Call } from '../call/call.js';
 import { changeTask, stateTask, unchanged, type TaskRunner } from '../call/task.js';
-import type { DuplexCall } from '../method.js';
+import type { DuplexCall } from '../call/method.js';
 import { refusalError, requestErrors } from './errors.js';
 import { Headers } from './header.js';
 import { KeepAliveStream } from './keep-alive.js';

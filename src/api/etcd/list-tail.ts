@@ -1,7 +1,8 @@
 import type { RangeRequest } from '../../../gen/etcdserverpb/rpc.js';
 import type { LaterReader } from '../../state/mvcc/disk/backend.js';
 import type { Version } from '../../state/mvcc/version.js';
-import { keyValueBytes, type Tail } from './range-encoding.js';
+import type { Tail } from '../call/range-reply.js';
+import { keyValueBytes } from './range-encoding.js';
 import { filterOf } from './range.js';
 
 /** The end of a long list in key order. It is measured first and read again as it is sent, so its length takes no memory. */

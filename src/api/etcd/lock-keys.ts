@@ -5,7 +5,7 @@ import {
   type RequestOp,
   type TxnRequest,
 } from '../../../gen/etcdserverpb/rpc.js';
-import type { Frontend } from '../../replica/requests/service-backend.js';
+import type { Frontend } from '../../replica/requests/proposal.js';
 import { fromBinaryString } from '../../runtime/bytes.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import { oneKey, type KeyRange } from '../../state/mvcc/key-range.js';
@@ -13,7 +13,7 @@ import type { Outcome } from '../../state/mvcc/transaction.js';
 import type { Version } from '../../state/mvcc/version.js';
 import type { ClientId, Result, Session } from '../../state/operation.js';
 import { quotaOf } from '../../state/quotas/table.js';
-import { ownerNamed } from '../access/owner.js';
+import { ownerNamed } from '../call/owner.js';
 import { frontendFor, internalCall, rightsOf, type Call } from '../call/call.js';
 import { changeTask, noRanges, stateTask, unchanged, type Detour, type TaskRunner } from '../call/task.js';
 import { LockSession, lockSessionUser, type Doubt } from './lock-session.js';

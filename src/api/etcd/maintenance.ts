@@ -16,14 +16,15 @@ import {
   type StatusResponse,
 } from '../../../gen/etcdserverpb/rpc.js';
 import { noCompaction, type KeysHash } from '../../etcd-data/messages.js';
-import type { ServiceBackend } from '../../replica/requests/service-backend.js';
+import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { ReplicaStatus } from '../../replica/status.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import { Hasher } from '../../runtime/hash.js';
 import { usedBytes, type SetAlarm } from '../../state/quotas/quota.js';
 import type { ReadView } from '../../state/reads/read-view.js';
 import { isLearner } from './cluster.js';
-import { memberErrors, notOffered, notUpgraded } from './errors.js';
+import { notOffered, notUpgraded } from '../call/errors.js';
+import { memberErrors } from './errors.js';
 import { Headers, memberNumber } from './header.js';
 
 /**

@@ -3,7 +3,7 @@ import {
   MaintenanceService as maintenanceService,
 } from '../../../gen/etcdserverpb/rpc.js';
 import { logCallError } from '../../replica/requests/call-errors.js';
-import type { ServiceBackend } from '../../replica/requests/service-backend.js';
+import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { Clock } from '../../runtime/clock.js';
 import { BackupTurns } from '../admin/backup-turns.js';
 import { barrier, frontendFor, rightsOf, type Call, type CalledReplica } from '../call/call.js';
@@ -11,8 +11,8 @@ import { callerOf } from '../call/caller.js';
 import type { Traits } from '../call/context.js';
 import { checkCopyAccess, confirmRights } from '../call/permissions.js';
 import { untimed } from '../call/untimed.js';
-import { responseStream, unary, type Method } from '../method.js';
-import { note } from '../trail/events.js';
+import { responseStream, unary, type Method } from '../call/method.js';
+import { note } from '../call/trail-events.js';
 import { ClusterApi, type MemberSettings } from './cluster.js';
 import { alarmAction, MaintenanceApi, type AlarmCaller } from './maintenance.js';
 import { encodeSnapshotResponse, etcdSnapshot } from './snapshot.js';

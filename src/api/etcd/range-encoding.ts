@@ -1,9 +1,8 @@
 import { keyValueTags as tags } from '../../etcd-data/messages.js';
-import type { RunningRead } from '../../state/mvcc/disk/backend.js';
 import { revisionOf, valueBytesOf, type Version } from '../../state/mvcc/version.js';
 import { TooManyKeys, type RequestMemory } from '../../state/reads/request-memory.js';
 import { tagsOf, Writer } from '../../runtime/protobuf.js';
-import type { Selected } from './range.js';
+import type { RangeReply } from '../call/range-reply.js';
 import type { TimeSlices } from '../../runtime/time-slices.js';
 
 export const rangeTags = tagsOf('etcdserverpb.RangeResponse', { header: 1, kvs: 2, more: 3, count: 4 });
@@ -13,26 +12,6 @@ const streamTags = tagsOf('etcdserverpb.RangeStreamResponse', { rangeResponse: 1
 /** A part ends with the key that reaches this length. */
 const partBytes = 64 * 1024;
 export const messageLimitBytes = 2 ** 31 - 1;
-
-/** Versions that are read when they are sent. */
-export interface Tail {
-  /** Encoded. */
-  readonly bytes: number;
-  readonly keyCount: number;
-  pages(): Iterable<readonly Version[]>;
-}
-
-/** What a reply to a range request contains. */
-export interface RangeReply extends Selected {
-  /** Encoded. */
-  readonly header: Uint8Array;
-  /** Follows the versions. */
-  readonly tail?: Tail | undefined;
-  /** Has counted the versions, and is kept until they are sent. */
-  readonly memory?: Pick<RequestMemory, 'sending'> | undefined;
-  /** Keeps the versions in the state file until they are sent. */
-  readonly read?: RunningRead | undefined;
-}
 
 /** An encoded message, whose parts are produced when they are sent. */
 export interface EncodedReply {

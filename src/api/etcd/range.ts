@@ -9,6 +9,7 @@ import { unlimited, type KeyRange } from '../../state/mvcc/key-range.js';
 import { revisionOf, type Version } from '../../state/mvcc/version.js';
 import type { RequestMemory } from '../../state/reads/request-memory.js';
 import { fromBinaryString, toBinaryString } from '../../runtime/bytes.js';
+import type { Selected } from '../call/range-reply.js';
 import { requestErrors } from './errors.js';
 
 /** Converts the fields `key` and `range_end` of a valid request. */
@@ -111,16 +112,6 @@ export const requestFor = ({ key, end = '' }: KeyRange): RangeRequest => ({
   key: fromBinaryString(key),
   rangeEnd: fromBinaryString(end),
 });
-
-export interface Selected {
-  readonly versions: readonly Version[];
-  /** Whether the limit cut something off. */
-  readonly more: boolean;
-  /** Keys in the range, before limit and filters. */
-  readonly count: number;
-  /** Whether the response leaves out values. */
-  readonly keysOnly: boolean;
-}
 
 /** A list in key order holds this many versions, which fit into the memory that each request has for itself. */
 const heldKeys = 1024;

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import type { SnapshotResponse } from '../../../gen/etcdserverpb/rpc.js';
 import { etcdFile } from '../../etcd-data/export.js';
-import type { ServiceBackend } from '../../replica/requests/service-backend.js';
+import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { TransferChunk } from '../../replica/snapshots/transfer.js';
 import { LogError } from '../../replicated-log/errors.js';
 import { bufferOf } from '../../runtime/bytes.js';

@@ -3,7 +3,8 @@ import type { OperationReply, Outcome, Transaction, TransactionReply } from '../
 import type { Version } from '../../state/mvcc/version.js';
 import { tagsOf, Writer } from '../../runtime/protobuf.js';
 import { headerTags } from './header.js';
-import { select, type Selected } from './range.js';
+import type { Selected } from '../call/range-reply.js';
+import { select } from './range.js';
 import { putTags, rangeTags, writeKeyValue } from './range-encoding.js';
 
 export const transactionTags = tagsOf('etcdserverpb.TxnResponse', { header: 1, succeeded: 2, responses: 3 });

@@ -1,5 +1,5 @@
 import type { RevisionCursor } from '../../../gen/synod/group/v1/group.js';
-import type { ServiceBackend } from '../../replica/requests/service-backend.js';
+import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
 import { ReadExpired } from '../../runtime/table.js';

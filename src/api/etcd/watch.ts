@@ -3,7 +3,7 @@ import {
   type WatchCreateRequest,
   type WatchRequest,
 } from '../../../gen/etcdserverpb/rpc.js';
-import type { ServiceBackend } from '../../replica/requests/service-backend.js';
+import type { ServiceBackend } from '../../replica/service-backend.js';
 import { CallError, clientCancelled } from '../../rpc/call-error.js';
 import type { SendReply } from '../../rpc/handlers.js';
 import { Cancellation } from '../../runtime/cancellation.js';

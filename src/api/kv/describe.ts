@@ -1,6 +1,6 @@
 import type { DescribeRequest, DescribeResponse } from '../../../gen/synod/kv/v1/kv.js';
 import { historyIdOf } from '../../state/history-id.js';
-import { replicasOwner } from '../../state/sessions/owner.js';
+import { replicasOwner } from '../../state/auth/owner.js';
 import { barrier, frontendFor, type Call } from '../call/call.js';
 import type { TaskRunner } from '../call/task.js';
 

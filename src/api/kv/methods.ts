@@ -1,6 +1,6 @@
 import { KVServiceService as definition, type PutRequest } from '../../../gen/synod/kv/v1/kv.js';
 import { invalidArgument } from '../../replica/requests/call-errors.js';
-import type { ServiceBackend } from '../../replica/requests/service-backend.js';
+import type { ServiceBackend } from '../../replica/service-backend.js';
 import { parseField } from '../../rpc/decoding.js';
 import { encodeWrite } from '../../state/codec/encoded-write.js';
 import { readOperationFrame } from '../../state/codec/pipeline-wire.js';
@@ -14,12 +14,12 @@ import {
 } from '../../state/codec/wire.js';
 import { copiedValueLimitBytes } from '../../state/limits.js';
 import { clientId, type Request, type Result, type WriteOperation } from '../../state/operation.js';
-import type { ResultFrame } from '../../state/pipeline-frame.js';
+import type { ResultFrame } from '../../state/codec/pipeline-frame.js';
 import { operationProblem } from '../../state/validate.js';
 import type { Call } from '../call/call.js';
 import type { Encode, Reply, Traits } from '../call/context.js';
 import { textTask, type TaskRunner } from '../call/task.js';
-import { duplex, encodedUnary, unary, type Method } from '../method.js';
+import { duplex, encodedUnary, unary, type Method } from '../call/method.js';
 import { SharedDeadline } from './deadlines.js';
 import { describe } from './describe.js';
 import { pipelineMethod } from './pipeline-wire.js';

@@ -2,7 +2,7 @@ import type { MethodDefinition } from '@grpc/grpc-js';
 import { Status } from '../../../gen/google/rpc/status.js';
 import { KVServiceService as definition, PipelineRequest } from '../../../gen/synod/kv/v1/kv.js';
 import { clientId, type Result } from '../../state/operation.js';
-import type { ReceivedFrame, ResultFrame } from '../../state/pipeline-frame.js';
+import type { ReceivedFrame, ResultFrame } from '../../state/codec/pipeline-frame.js';
 import { resultTags, responseTags } from '../../state/codec/pipeline-wire.js';
 import { operationFromWire, writeGetResponse } from '../../state/codec/wire.js';
 import { toCallError } from '../../rpc/call-error.js';

@@ -10,7 +10,7 @@ import type {
   ResultFrame,
   TaggedOperation,
   TaggedResult,
-} from '../../state/pipeline-frame.js';
+} from '../../state/codec/pipeline-frame.js';
 import type { KeyValueRequest } from '../../state/codec/wire.js';
 import { CallError, toCallError } from '../../rpc/call-error.js';
 import { invalidArgument } from '../../replica/requests/call-errors.js';

@@ -5,7 +5,7 @@ import { ReadExpired } from '../../runtime/table.js';
 import { copiedValueLimitBytes } from '../../state/limits.js';
 import type { Version } from '../../state/mvcc/version.js';
 import { valueLengthOf } from '../../state/operation.js';
-import type { ResultFrame } from '../../state/pipeline-frame.js';
+import type { ResultFrame } from '../../state/codec/pipeline-frame.js';
 import { versionOfResult } from '../../state/texts/versioned-texts.js';
 import type { Contents, WaitingResponses } from '../../state/reads/waiting-responses.js';
 import type { HeldResult } from './pipeline.js';

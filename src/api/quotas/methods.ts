@@ -11,8 +11,9 @@ import { barrier, type Call } from '../call/call.js';
 import { checkCopyAccess } from '../call/permissions.js';
 import type { Traits } from '../call/context.js';
 import { changeTask, unchanged, type TaskRunner } from '../call/task.js';
-import { notUpgraded, refusalError } from '../etcd/errors.js';
-import { unary, type Method } from '../method.js';
+import { notUpgraded } from '../call/errors.js';
+import { refusalError } from '../etcd/errors.js';
+import { unary, type Method } from '../call/method.js';
 import type { GroupQueries } from '../shards/queries.js';
 import { quotaReportOf, QuotaReports, withVisibleQuotas } from './status.js';
 

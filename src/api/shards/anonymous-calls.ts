@@ -3,7 +3,7 @@
  * group yet, it takes Auth for disabled and checks nothing. It marks its calls then, and the receiver treats them as those of a client
  * without credentials (R23). A refusal makes the sender retry, because its client may well have credentials.
  */
-import type { ServiceBackend } from '../../replica/requests/service-backend.js';
+import type { ServiceBackend } from '../../replica/service-backend.js';
 import { CallError } from '../../rpc/call-error.js';
 import { needsCredentials } from '../../state/auth/auth.js';
 import type { MethodContext } from '../call/context.js';

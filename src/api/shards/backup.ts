@@ -1,6 +1,6 @@
 import type { Place } from '../../../gen/synod/shard/v1/state.js';
 import type { ChangeFollower } from '../../replica/change-follower.js';
-import type { ServiceBackend } from '../../replica/requests/service-backend.js';
+import type { ServiceBackend } from '../../replica/service-backend.js';
 import { notAcrossGroups } from '../../replica/shards/local-group.js';
 import { CallError } from '../../rpc/call-error.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
@@ -12,7 +12,7 @@ import { portableVersion, type Version } from '../../state/mvcc/version.js';
 import { rootGroup } from '../../state/shards/map.js';
 import { mapOf } from '../../state/shards/map-versions.js';
 import { layoutOf } from '../../state/shards/restore.js';
-import { allKeys, endless } from '../../state/shards/spans.js';
+import { allKeys, endless } from '../../state/mvcc/spans.js';
 import type { SavedKeys } from '../../state/snapshot/saved-keys.js';
 import { VersionedTexts } from '../../state/texts/versioned-texts.js';
 import { toEtcdError } from '../etcd/errors.js';

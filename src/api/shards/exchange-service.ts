@@ -17,11 +17,11 @@ import { errorMessage } from '../../runtime/errors.js';
 import { mapOf } from '../../state/shards/map-versions.js';
 import { encodeReply, type MethodContext, type Reply } from '../call/context.js';
 import { GroupUnavailable } from '../call/errors.js';
-import { duplex, type Method } from '../method.js';
-import { shortResponseBytes } from './copy-memory.js';
+import { duplex, type Method } from '../call/method.js';
+import { shortResponseBytes } from '../call/copy-memory.js';
 import { HeldResponses, smallerForm } from './held-responses.js';
 import { LocalResponse, responseLost } from './long-response.js';
-import { Elsewhere, NotHere } from './placement.js';
+import { Elsewhere, NotHere } from '../call/placement.js';
 
 /** A frame is sent when it reaches this size. Only a single request makes it much larger. */
 export const frameBytes = 1024 * 1024;

@@ -10,7 +10,7 @@ import { onlyGroup } from '../../state/shards/commands.js';
 import { mapLimits, replacementProblem } from '../../state/shards/map-changes.js';
 import { mapOf } from '../../state/shards/map-versions.js';
 import { groupOf, isVacant, movesOf, vacancy } from '../../state/shards/map.js';
-import { haveSameKeys, type Span } from '../../state/shards/spans.js';
+import { haveSameKeys, type Span } from '../../state/mvcc/spans.js';
 import { GroupUnavailable } from '../call/errors.js';
 import type { CalledGroup } from './group-calls.js';
 import { isOutage } from './group-stream.js';

@@ -21,15 +21,15 @@ import { ownerOf } from '../../state/shards/holdings.js';
 import { mapAt, mapOf } from '../../state/shards/map-versions.js';
 import { movingShards, rootGroup } from '../../state/shards/map.js';
 import { partAt } from '../../state/shards/search.js';
-import { prefixSpan } from '../../state/shards/spans.js';
+import { prefixSpan } from '../../state/mvcc/spans.js';
 import type { MethodContext, Traits } from '../call/context.js';
 import { untimed } from '../call/untimed.js';
 import { closedToClients } from '../call/errors.js';
-import { unary, type Method } from '../method.js';
+import { unary, type Method } from '../call/method.js';
 import { describeBalance, planByLoad } from './balance.js';
 import type { CalledGroup } from './group-calls.js';
 import { Joining } from './joining.js';
-import { NotHere } from './placement.js';
+import { NotHere } from '../call/placement.js';
 import type { GroupQueries } from './queries.js';
 
 function mapToWire(map: ShardMap): QueryResponse {

@@ -15,12 +15,12 @@ import type { Version } from '../../state/mvcc/version.js';
 import { placesOf } from '../../state/shards/holdings.js';
 import { mapOf } from '../../state/shards/map-versions.js';
 import { pauseAfterMs } from '../../state/shards/search.js';
-import type { Span } from '../../state/shards/spans.js';
+import type { Span } from '../../state/mvcc/spans.js';
 import { GroupUnavailable } from '../call/errors.js';
 import { isOutage } from './group-stream.js';
 import { outgoing } from './links.js';
 import { LocalResponse, type LongResponse } from './long-response.js';
-import { Elsewhere } from './placement.js';
+import { Elsewhere } from '../call/placement.js';
 import { searchLimitMs, type Router } from './router.js';
 
 export type Query = Exclude<

@@ -7,7 +7,7 @@ import type { Version } from '../../state/mvcc/version.js';
 import { TooManyKeys } from '../../state/reads/request-memory.js';
 import { GroupUnavailable } from '../call/errors.js';
 import { rangeTags } from '../etcd/range-encoding.js';
-import { NoRoom, type CopyShare } from './copy-memory.js';
+import { NoRoom, type CopyShare } from '../call/copy-memory.js';
 import type { LongResponse } from './long-response.js';
 import { versionFromWire } from './queries.js';
 import { makeRoom } from './relay.js';

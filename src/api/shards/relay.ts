@@ -8,7 +8,7 @@ import type { MessageInParts } from '../../grpc-server/call.js';
 import { errorMessage } from '../../runtime/errors.js';
 import { ReadExpired } from '../../runtime/table.js';
 import type { HeldResult } from '../kv/pipeline.js';
-import { NoRoom, type CopyShare } from './copy-memory.js';
+import { NoRoom, type CopyShare } from '../call/copy-memory.js';
 import { chunkBytes, responseLost, type LongResponse } from './long-response.js';
 
 const partBytes = 64 * 1024;

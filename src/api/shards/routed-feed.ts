@@ -1,7 +1,7 @@
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import type { KeyRange } from '../../state/mvcc/key-range.js';
 import { servesSince } from '../../state/shards/holdings.js';
-import { spanOf } from '../../state/shards/spans.js';
+import { spanOf } from '../../state/mvcc/spans.js';
 import { WatchFeed, type Watcher, type WatchSource, type WatchStart } from '../etcd/watch-feed.js';
 import { highestRevision, type GroupQueries } from './queries.js';
 import { SpreadWatch } from './spread-watch.js';

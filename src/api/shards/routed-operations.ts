@@ -11,7 +11,7 @@ import type { Call } from '../call/call.js';
 import { requestIdOfSession } from '../call/session-request-id.js';
 import { textTask, type TaskRunner, type TextRequest } from '../call/task.js';
 import type { Stub } from '../table.js';
-import { NotHere, SessionElsewhere } from './placement.js';
+import { NotHere, SessionElsewhere } from '../call/placement.js';
 import { holdOfRead, relayResult } from './relay.js';
 import type { Router } from './router.js';
 

@@ -11,11 +11,11 @@ import { pauseAfterMs } from '../../state/shards/search.js';
 import type { Call } from '../call/call.js';
 import { GroupUnavailable } from '../call/errors.js';
 import type { Stub } from '../table.js';
-import { NoRoom, type CopyMemory, type CopyShare } from './copy-memory.js';
+import { NoRoom, type CopyMemory, type CopyShare } from '../call/copy-memory.js';
 import { whole, type Outgoing } from './group-stream.js';
 import { GroupLinks, type ConnectToGroup } from './links.js';
 import type { LongResponse } from './long-response.js';
-import { NotHere, SessionElsewhere } from './placement.js';
+import { NotHere, SessionElsewhere } from '../call/placement.js';
 import { ClientNumbers } from './remote-clients.js';
 
 export const searchLimitMs = 2000;

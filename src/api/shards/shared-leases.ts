@@ -15,13 +15,13 @@ import { mapOf } from '../../state/shards/map-versions.js';
 import { rootGroup } from '../../state/shards/map.js';
 import { acceptsKey, footprintOf } from '../../state/shards/ownership.js';
 import { partAt, pauseAfterMs } from '../../state/shards/search.js';
-import { keyRangeOf, spanOf, type Span } from '../../state/shards/spans.js';
+import { keyRangeOf, spanOf, type Span } from '../../state/mvcc/spans.js';
 import type { Call } from '../call/call.js';
 import { GroupUnavailable } from '../call/errors.js';
 import { unchanged } from '../call/task.js';
 import { keysIn, timeToLiveTags } from '../etcd/lease-keys.js';
 import { isOutage } from './group-stream.js';
-import { NotHere, notHereFor } from './placement.js';
+import { NotHere, notHereFor } from '../call/placement.js';
 import type { GroupQueries } from './queries.js';
 import { spanTags } from './span-lease-keys.js';
 

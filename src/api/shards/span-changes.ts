@@ -14,7 +14,7 @@ import type { ReadView } from '../../state/reads/read-view.js';
 import { highest, servesSince } from '../../state/shards/holdings.js';
 import { isChangeOf, movedChanges, movedEventOf } from '../../state/shards/moved-changes.js';
 import { movedVersion } from '../../state/shards/pieces.js';
-import { keyRangeOf, partsIn, type Span } from '../../state/shards/spans.js';
+import { keyRangeOf, partsIn, type Span } from '../../state/mvcc/spans.js';
 import { ChangesCompacted, cursorAt, type Page } from '../etcd/large-revision.js';
 import type { Watcher, WatchFeed } from '../etcd/watch-feed.js';
 import { eventBytes, versionBytes } from '../etcd/watch-wire.js';

@@ -4,7 +4,7 @@ import type { Sliced, Steps } from '../../runtime/time-slices.js';
 import { KeySet } from '../../state/auth/key-set.js';
 import type { LeaseId } from '../../state/mvcc/version.js';
 import type { ReadView } from '../../state/reads/read-view.js';
-import { endless, includes, keyRangeOf, type Span } from '../../state/shards/spans.js';
+import { endless, includes, keyRangeOf, type Span } from '../../state/mvcc/spans.js';
 import { keyParts } from '../etcd/lease-keys.js';
 
 export const spanTags = tagsOf('synod.group.v1.SpanResponse', { keys: 4 });

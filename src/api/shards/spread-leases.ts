@@ -20,7 +20,7 @@ import { outcomeUnknown } from '../etcd/errors.js';
 import { keysIn, timeToLiveTags } from '../etcd/lease-keys.js';
 import { LeaseApi, readable, ttlLimitSeconds } from '../etcd/lease.js';
 import { sentWithin, type EncodedReply } from '../etcd/range-encoding.js';
-import { NotHere } from './placement.js';
+import { NotHere } from '../call/placement.js';
 import type { SharedLeases } from './shared-leases.js';
 
 /** The Lease service of a replica that offers shards. Group 1 owns all leases, and their keys can be in any group (S13). */

@@ -19,7 +19,7 @@ import { requestFor } from '../etcd/range.js';
 import type { Visit } from '../etcd/shared-scans.js';
 import type { WatchFeed } from '../etcd/watch-feed.js';
 import type { Stub } from '../table.js';
-import { NotHere, SessionElsewhere } from './placement.js';
+import { NotHere, SessionElsewhere } from '../call/placement.js';
 import type { GroupQueries } from './queries.js';
 import { SpreadRange } from './spread-range.js';
 

@@ -4,7 +4,7 @@ import { countBefore } from '../../runtime/binary-search.js';
 import { Cancellation } from '../../runtime/cancellation.js';
 import type { StoreEvent } from '../../state/mvcc/chunk.js';
 import { pauseAfterMs } from '../../state/shards/search.js';
-import { spanOf } from '../../state/shards/spans.js';
+import { spanOf } from '../../state/mvcc/spans.js';
 import { batchLimitBytes, type Watcher } from '../etcd/watch-feed.js';
 import { eventBytes } from '../etcd/watch-wire.js';
 import type { GroupQueries } from './queries.js';

@@ -9,7 +9,7 @@ import { noResult } from '../../state/shards/commands.js';
 import { isReadable, lastMoveNumber } from '../../state/shards/holdings.js';
 import { groupOf, rootGroup } from '../../state/shards/map.js';
 import { mapOf } from '../../state/shards/map-versions.js';
-import type { Span } from '../../state/shards/spans.js';
+import type { Span } from '../../state/mvcc/spans.js';
 import { notSent } from './group-stream.js';
 import type { GroupLinks } from './links.js';
 

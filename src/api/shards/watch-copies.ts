@@ -8,7 +8,7 @@ import type { Clock } from '../../runtime/clock.js';
 import { EvictingPool } from '../../runtime/evicting-pool.js';
 import { ampleMemory } from '../../runtime/memory-plan.js';
 import { WaitingPool } from '../../runtime/waiting-pool.js';
-import { CopyShare } from './copy-memory.js';
+import { CopyShare } from '../call/copy-memory.js';
 
 /** These sizes are in pages of the watch settings. */
 const pagesOf = { openPolls: 64, shortestPoll: 1 / 16, heldEvents: 256 } as const;

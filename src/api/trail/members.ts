@@ -9,7 +9,7 @@ import {
   type ListChangesRequest,
   type Revisions,
 } from '../../../gen/synod/trail/v1/trail.js';
-import type { ServiceBackend } from '../../replica/requests/service-backend.js';
+import type { ServiceBackend } from '../../replica/service-backend.js';
 import { CallError } from '../../rpc/call-error.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import { mapOf } from '../../state/shards/map-versions.js';

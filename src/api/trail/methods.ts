@@ -1,16 +1,16 @@
 import { TrailServiceService as service } from '../../../gen/synod/trail/v1/trail.js';
 import { invalidArgument } from '../../replica/requests/call-errors.js';
-import type { ServiceBackend } from '../../replica/requests/service-backend.js';
+import type { ServiceBackend } from '../../replica/service-backend.js';
 import { toBinaryString } from '../../runtime/bytes.js';
 import { isClosed } from '../../state/administration.js';
 import { oneKey, withPrefix } from '../../state/mvcc/key-range.js';
-import { spanOf } from '../../state/shards/spans.js';
+import { spanOf } from '../../state/mvcc/spans.js';
 import { permissionDenied } from '../access/rights.js';
 import { rightsOf } from '../call/call.js';
 import type { Traits } from '../call/context.js';
 import { closedToClients, GroupUnavailable } from '../call/errors.js';
 import { untimed } from '../call/untimed.js';
-import { unary, type Method } from '../method.js';
+import { unary, type Method } from '../call/method.js';
 import type { GroupQueries } from '../shards/queries.js';
 import { changesOfCluster, revisionOfCluster } from './members.js';
 

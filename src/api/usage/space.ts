@@ -1,13 +1,13 @@
 import { UsagePart, type UsageQuery } from '../../../gen/synod/group/v1/group.js';
 import type { KeySpace, SpaceResponse } from '../../../gen/synod/usage/v1/usage.js';
-import type { ServiceBackend } from '../../replica/requests/service-backend.js';
+import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { LocalGroup } from '../../replica/shards/local-group.js';
 import { fromBinaryString, toBinaryString } from '../../runtime/bytes.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import { StoreRefused } from '../../state/reads/read-view.js';
 import { isReadable } from '../../state/shards/holdings.js';
 import { mapOf } from '../../state/shards/map-versions.js';
-import { partsIn, type Span } from '../../state/shards/spans.js';
+import { partsIn, type Span } from '../../state/mvcc/spans.js';
 import type { KeyAmounts } from '../../state/usage/heavy-keys.js';
 import { dominantShare } from '../../state/usage/prefixes.js';
 import { addSpace, spaceSums, type SpaceSums } from '../../state/usage/space.js';

@@ -11,8 +11,8 @@ import { hostOf } from '../call/caller.js';
 import type { TaskRunner } from '../call/task.js';
 import { quotaReportOf, QuotaReports } from '../quotas/status.js';
 import type { GroupQueries } from '../shards/queries.js';
-import { HeldBackSums } from './held-back.js';
-import { rateSums, TrafficCount, type RateSums } from './traffic-count.js';
+import { HeldBackSums } from '../traffic/held-back.js';
+import { rateSums, TrafficCount, type RateSums } from '../traffic/traffic-count.js';
 
 const periodMs = 1000;
 /** Each request is added to each count. */

@@ -7,7 +7,7 @@ import { hashFile } from '../../nodejs/file-hash.js';
 import { errorMessage } from '../../runtime/errors.js';
 import type { Files } from '../../runtime/files.js';
 import { historyOf } from '../../state/history-id.js';
-import { UnsupportedSnapshot } from '../../state/snapshot/format.js';
+import { UnsupportedSnapshot } from '../../state/chunks/format.js';
 import { damaged, isExplained, SnapshotError } from './errors.js';
 import {
   heldRevision,

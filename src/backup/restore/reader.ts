@@ -8,7 +8,7 @@ import type { ImportedLease } from '../../state/import/steps.js';
 import type { KeyValueStateMachine } from '../../state/machine.js';
 import type { ImportedChange } from '../../state/mvcc/import.js';
 import type { SavedPart } from '../../state/shards/restore.js';
-import type { SnapshotHeader } from '../../state/snapshot/format.js';
+import type { SnapshotHeader } from '../../state/chunks/format.js';
 import { decodeChunk } from '../../state/snapshot/wire.js';
 
 export interface SnapshotReader {

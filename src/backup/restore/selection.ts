@@ -11,7 +11,7 @@ import { revisionOfQuotas } from '../../state/quotas/table.js';
 import { groupOf, rootGroup, vacancy } from '../../state/shards/map.js';
 import { layoutOf, newestParts, restoredGroup, restoredRoot } from '../../state/shards/restore.js';
 import { partAt } from '../../state/shards/search.js';
-import { allKeys, overlaps, quotedKey } from '../../state/shards/spans.js';
+import { allKeys, overlaps, quotedKey } from '../../state/mvcc/spans.js';
 import { SnapshotError } from './errors.js';
 import { heldRevision, type Loaded, type LoadOptions, type LoadTarget, type SavedFile } from './reader.js';
 import { openSavedFile, savedOpening } from './saved-file.js';

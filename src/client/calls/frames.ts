@@ -1,6 +1,6 @@
 import { pipelineFrameLimitBytes, pipelineFrameLimitOperations } from '../../state/limits.js';
 import type { ClientId, Operation, Session } from '../../state/operation.js';
-import type { OperationFrame, TaggedOperation } from '../../state/pipeline-frame.js';
+import type { OperationFrame, TaggedOperation } from '../../state/codec/pipeline-frame.js';
 
 export interface UnsentOperation {
   readonly tag: number;

@@ -5,7 +5,7 @@ import {
   type OperationResult,
 } from '../../../gen/synod/kv/v1/kv.js';
 import type { Result } from '../../state/operation.js';
-import type { OperationFrame, ResultFrame } from '../../state/pipeline-frame.js';
+import type { OperationFrame, ResultFrame } from '../../state/codec/pipeline-frame.js';
 import { encodeOperationFrame, readResultFrame } from '../../state/codec/pipeline-wire.js';
 import { operationResultFromWire } from '../../state/codec/wire.js';
 import { fromRpcStatus } from '../../rpc/status.js';

@@ -1,5 +1,5 @@
 import type { Operation, Result, Session } from '../../state/operation.js';
-import type { OperationFrame, ResultFrame } from '../../state/pipeline-frame.js';
+import type { OperationFrame, ResultFrame } from '../../state/codec/pipeline-frame.js';
 import type { CallOptions, Duplex, OpenDuplex } from '../../rpc/call.js';
 import { CallError, type CallCode } from '../../rpc/call-error.js';
 import { linkCheckMs } from '../../rpc/slow-link.js';

@@ -1,4 +1,4 @@
-import { InvalidSnapshot, UnsupportedSnapshot } from '../../state/snapshot/format.js';
+import { InvalidSnapshot, UnsupportedSnapshot } from '../../state/chunks/format.js';
 import type { KeyValueStateMachine } from '../../state/machine.js';
 import type { Slot } from '../../replicated-log/ids.js';
 import { isAllocationFailure } from '../../runtime/errors.js';

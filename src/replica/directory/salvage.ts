@@ -11,7 +11,7 @@ import { SnapshotFiles } from '../../storage/snapshots/files.js';
 import { StateFiles } from '../../storage/state-files.js';
 import { salvageLog } from '../../storage/wal/salvage.js';
 import type { Engine, EngineFactory, RecoveredEngine, StoredValue } from '../engine/engine.js';
-import { recordedPeers } from '../membership/peer-records.js';
+import { recordedPeers } from './peer-records.js';
 import { DirectoryMismatch, identityFile, identityFrom, type DirectoryIdentity } from './identity.js';
 import { QuarantineMarker } from './quarantine.js';
 import { loadNewestState } from './recovery.js';

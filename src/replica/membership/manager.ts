@@ -1,6 +1,6 @@
 import type { Caller } from '../../replicated-log/authors-wire.js';
 import { needsCredentials } from '../../state/auth/auth.js';
-import { encodeCommand } from '../../state/codec/command.js';
+import { encodeCommand } from '../../state/parts/command.js';
 import type { Result } from '../../state/operation.js';
 import type { KeyValueStateMachine } from '../../state/machine.js';
 import type { ReplicaId, Slot } from '../../replicated-log/ids.js';

@@ -1,4 +1,4 @@
-import { encodeCommand } from '../../state/codec/command.js';
+import { encodeCommand } from '../../state/parts/command.js';
 import type { PeerRegistry } from '../../replicated-log/peer-registry.js';
 import type { ReplicatedLog } from '../../replicated-log/replicated-log.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';

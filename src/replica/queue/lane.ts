@@ -1,5 +1,5 @@
 import type { Clock, Timer } from '../../runtime/clock.js';
-import type { Inflow, Origin } from '../requests/origin.js';
+import type { Inflow, Origin } from './origin.js';
 import { FairOrder, type Ordered } from './fair-order.js';
 import type { MemoryShares } from './memory-shares.js';
 import { cancelled, lateMs, tooBusy } from './rejections.js';

@@ -6,7 +6,7 @@
 import type { Clock, Timer } from '../../runtime/clock.js';
 import { defaultSliceLimits, SliceBudget } from '../../runtime/time-slices.js';
 import type { ReadMeter } from '../../state/reads/long-reads.js';
-import type { Origin } from '../requests/origin.js';
+import type { Origin } from './origin.js';
 import { turnCost } from './fair-order.js';
 import type { Lane, Place } from './lane.js';
 

@@ -8,7 +8,7 @@
 import { LogError } from '../../replicated-log/errors.js';
 import type { Clock } from '../../runtime/clock.js';
 import { ampleMemory, type MemoryPlan } from '../../runtime/memory-plan.js';
-import type { Origin } from '../requests/origin.js';
+import type { Origin } from './origin.js';
 import { keyCost } from './cost.js';
 import { turnCost } from './fair-order.js';
 import { Lane, type LaneCounts, type WaitingClient } from './lane.js';

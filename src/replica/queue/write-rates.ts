@@ -8,7 +8,7 @@ import { keyOf, type EncodedStoreOperation, type EncodedWrite } from '../../stat
 import type { Transaction, TransactionOperation } from '../../state/mvcc/transaction.js';
 import type { SessionOperation } from '../../state/operation.js';
 import { itemOfKey, type QuotaTable } from '../../state/quotas/table.js';
-import type { Origin } from '../requests/origin.js';
+import type { Origin } from './origin.js';
 import { Lane, type Capacity, type Place } from './lane.js';
 import { PrefixMemory } from './prefix-memory.js';
 import { rateExceeded } from './rejections.js';

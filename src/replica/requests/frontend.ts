@@ -5,7 +5,7 @@ import type { CancelSignal } from '../../runtime/cancellation.js';
 import { ampleMemory } from '../../runtime/memory-plan.js';
 import type { Random } from '../../runtime/random.js';
 import { defaultSliceLimits } from '../../runtime/time-slices.js';
-import { encodeCommand } from '../../state/codec/command.js';
+import { encodeCommand } from '../../state/parts/command.js';
 import { encodeWriteCommand } from '../../state/codec/encoded-write.js';
 import { encodeIssuer } from '../../state/codec/issuer.js';
 import { valueLimitBytes, type SessionParameters } from '../../state/limits.js';
@@ -14,8 +14,7 @@ import { postponed, type GetOperation, type Result } from '../../state/operation
 import { openSessionCommand } from '../../state/parts/sessions.js';
 import type { ReadView } from '../../state/reads/read-view.js';
 import { startIn } from '../../state/sessions/request-name.js';
-import { operationProblem, requestIdProblem, sessionProblem } from '../../state/validate.js';
-import { leaseProblem } from '../../state/writes/checks.js';
+import { operationProblem, requestIdProblem, sessionProblem, leaseProblem } from '../../state/validate.js';
 import {
   diskHangs,
   invalidArgument,
@@ -28,8 +27,8 @@ import {
 } from './call-errors.js';
 import { LeaderWait, leaderWaitLimitMs } from './leader-wait.js';
 import { LeaseRenewals } from '../leases/renewals.js';
-import type { FirstRevision } from '../first-revision.js';
-import type { Origin } from './origin.js';
+import type { FirstRevision } from './first-revision.js';
+import type { Origin } from '../queue/origin.js';
 import { costOfWrite, keyCost, type CostedState } from '../queue/cost.js';
 import type { Lane, Place } from '../queue/lane.js';
 import { noCharges, waitForRate, type Charge } from '../queue/write-rates.js';
@@ -37,7 +36,7 @@ import type { ReadPath } from '../replica-options.js';
 import { RequestQueue, type RequestQueueOptions } from '../queue/request-queue.js';
 import type { RequestAges } from './request-ages.js';
 import { ServerSession } from './server-session.js';
-import type { Frontend, Proposal } from './service-backend.js';
+import type { Frontend, Proposal } from './proposal.js';
 
 export type ProposableLog = Pick<ReplicatedLog<Result>, 'propose' | 'readBarrier'>;
 

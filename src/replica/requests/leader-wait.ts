@@ -1,6 +1,6 @@
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
-import type { Origin } from './origin.js';
+import type { Origin } from '../queue/origin.js';
 import { connectionOf, requestOverheadBytes } from '../queue/lane.js';
 import { MemoryShares } from '../queue/memory-shares.js';
 import { tooBusy } from '../queue/rejections.js';

@@ -6,7 +6,7 @@
 import type { ReplicatedLog } from '../../replicated-log/replicated-log.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import type { Clock } from '../../runtime/clock.js';
-import { encodeCommand } from '../../state/codec/command.js';
+import { encodeCommand } from '../../state/parts/command.js';
 import type { KeptRequestLimits } from '../../state/limits.js';
 import type { KeyValueStateMachine } from '../../state/machine.js';
 import { notRemembered, startInFuture } from './call-errors.js';

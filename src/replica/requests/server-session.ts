@@ -6,7 +6,7 @@ import { abortable } from '../../runtime/abort.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import type { Random } from '../../runtime/random.js';
 import { ClientSession, sessionFor, type OpenedSession } from '../../state/sessions/client-session.js';
-import { encodeCommand } from '../../state/codec/command.js';
+import { encodeCommand } from '../../state/parts/command.js';
 import {
   encodeWriteCommand,
   withBatchSession,
@@ -15,7 +15,7 @@ import {
 } from '../../state/codec/encoded-write.js';
 import type { SessionParameters } from '../../state/limits.js';
 import type { Result } from '../../state/operation.js';
-import { replicasOwner } from '../../state/sessions/owner.js';
+import { replicasOwner } from '../../state/auth/owner.js';
 import { openSessionCommand } from '../../state/parts/sessions.js';
 import { sessionlessWriteError } from './call-errors.js';
 

@@ -6,7 +6,7 @@ import { highest, servesSince } from '../../state/shards/holdings.js';
 import { mapOf } from '../../state/shards/map-versions.js';
 import { middleOf, type Weighted } from '../../state/shards/middle.js';
 import { partAt } from '../../state/shards/search.js';
-import { keyRangeOf, partsIn } from '../../state/shards/spans.js';
+import { keyRangeOf, partsIn } from '../../state/mvcc/spans.js';
 import type { LocalGroup } from './local-group.js';
 
 interface Size extends Load {

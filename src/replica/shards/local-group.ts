@@ -21,7 +21,7 @@ import type { Clock } from '../../runtime/clock.js';
 import { Listeners } from '../../runtime/events.js';
 import type { MemoryPlan } from '../../runtime/memory-plan.js';
 import { TimeSlices } from '../../runtime/time-slices.js';
-import { encodeCommand } from '../../state/codec/command.js';
+import { encodeCommand } from '../../state/parts/command.js';
 import type { KeyValueStateMachine } from '../../state/machine.js';
 import { lastRevision } from '../../state/mvcc/lanes.js';
 import type { Result } from '../../state/operation.js';

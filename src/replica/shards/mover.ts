@@ -7,7 +7,7 @@ import { groupOf, isVacant, rootGroup } from '../../state/shards/map.js';
 import { mapOf } from '../../state/shards/map-versions.js';
 import { pieceBytes, type NextPiece } from '../../state/shards/pieces.js';
 import { neededBytesOf, noRoomIn } from '../../state/shards/room.js';
-import { keyRangeOf, partsIn, quotedKey } from '../../state/shards/spans.js';
+import { keyRangeOf, partsIn, quotedKey } from '../../state/mvcc/spans.js';
 import { mapCommand, type ApplyIn, type LocalGroup } from './local-group.js';
 
 const frozenLimitMs = 1000;

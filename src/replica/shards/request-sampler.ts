@@ -1,7 +1,7 @@
 import type { Sample } from '../../../gen/synod/group/v1/group.js';
 import { beginningOf } from '../../runtime/bytes.js';
 import type { Random } from '../../runtime/random.js';
-import { borderLimitBytes } from '../../state/shards/spans.js';
+import { borderLimitBytes } from '../../state/mvcc/spans.js';
 
 const sampleKeys = 256;
 

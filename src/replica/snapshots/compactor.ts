@@ -8,9 +8,7 @@ import type { Logger } from '../../runtime/logger.js';
 import { ampleMemory } from '../../runtime/memory-plan.js';
 import { WritePace } from '../../runtime/write-pace.js';
 import { NoSpaceError } from '../../storage/disk.js';
-import type { SnapshotFiles } from '../../storage/snapshots/files.js';
-import type { LogRecord } from '../../storage/wal/record.js';
-import type { WriteAheadLog } from '../../storage/wal/write-ahead-log.js';
+import type { CompactorStorage } from '../directory/membership-store.js';
 import type { StateKeeper } from '../state-file/keeper.js';
 import type { Backlog } from './backlog.js';
 
@@ -40,15 +38,6 @@ const earlyCommitMs = 4000;
 
 /** Writes a snapshot or a commit, in steps as long as `hasTime` returns true. */
 type StateWrite = (hasTime: () => boolean) => Promise<void>;
-
-export interface CompactorStorage {
-  readonly log: WriteAheadLog;
-  readonly snapshots: SnapshotFiles;
-  /** Size of the values in the recovered log. */
-  readonly recoveredBytes: number;
-  /** Records to append again before segments are deleted (R5); undefined if no segment may be deleted yet. */
-  readonly liveRecords: () => readonly LogRecord[] | undefined;
-}
 
 export interface LogCompactorOptions {
   readonly state: Snapshotable & {

@@ -1,4 +1,4 @@
-import { encodeCommand } from '../../state/codec/command.js';
+import { encodeCommand } from '../../state/parts/command.js';
 import type { KeyValueStateMachine } from '../../state/machine.js';
 import type { Envelope } from '../../replicated-log/header.js';
 import type { ReplicaId, Slot } from '../../replicated-log/ids.js';

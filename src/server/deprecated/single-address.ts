@@ -1,5 +1,5 @@
 import type { BackupLink } from '../../engines/primary-backup/messages.js';
-import type { ServiceBackend } from '../../replica/requests/service-backend.js';
+import type { ServiceBackend } from '../../replica/service-backend.js';
 import { CallError } from '../../rpc/call-error.js';
 
 type Reporter = Pick<ServiceBackend, 'serving' | 'status'>;

@@ -1,7 +1,7 @@
 import { status } from '@grpc/grpc-js';
 import type { CallObserver, ServerCall } from '../../grpc-server/call.js';
 import type { OperationObserver } from '../../api/kv/pipeline.js';
-import type { Method } from '../../api/method.js';
+import type { Method } from '../../api/call/method.js';
 import { countRequest } from '../../nodejs/load.js';
 import { toCallError } from '../../rpc/call-error.js';
 import { requestedCluster } from '../../rpc/metadata.js';

@@ -2,7 +2,7 @@ import { getHeapStatistics } from 'node:v8';
 import { isLearner } from '../../api/etcd/cluster.js';
 import { memberNumber } from '../../api/etcd/header.js';
 import { apiVersion, databaseSize, leaderOf } from '../../api/etcd/maintenance.js';
-import type { ServiceBackend } from '../../replica/requests/service-backend.js';
+import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { ReplicaStatus } from '../../replica/status.js';
 import type { ByteCounter } from '../../rpc/byte-counter.js';
 import type { CallCounters } from './call-counters.js';

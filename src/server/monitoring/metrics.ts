@@ -1,7 +1,7 @@
 import { getHeapStatistics } from 'node:v8';
 import { heapLimitBytes } from '../../nodejs/memory.js';
 import { AggregatorRegistry } from 'prom-client';
-import type { Space } from '../../replica/requests/service-backend.js';
+import type { Space } from '../../replica/service-backend.js';
 import type { PeerStatus, ReplicaStatus } from '../../replica/status.js';
 import { expiriesOf } from '../../tls/credentials.js';
 import type { Backups } from '../../backup/schedule.js';
@@ -16,7 +16,7 @@ import { hiddenLabels, prefixLabel, prefixQuotaMetrics } from './quota-metrics.j
 import { shardMetrics } from './shard-metrics.js';
 import { trailMetrics } from './trail-metrics.js';
 import { trialMetrics } from './trial.js';
-import { holdsLeases } from '../../state/import/changeover.js';
+import { holdsLeases } from '../../state/messages/changeover.js';
 import { hasAlarm, usedBytes } from '../../state/quotas/quota.js';
 import type { ReadView } from '../../state/reads/read-view.js';
 

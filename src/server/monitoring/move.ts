@@ -1,6 +1,6 @@
 import type { Move } from '../../../gen/synod/inspect/v1/inspect.js';
 import type { Administration } from '../../state/administration.js';
-import { holdsLeases, isFencing } from '../../state/import/changeover.js';
+import { holdsLeases, isFencing } from '../../state/messages/changeover.js';
 import type { MovePhase } from '../../status/report.js';
 
 function phaseOf(administration: Administration): MovePhase {

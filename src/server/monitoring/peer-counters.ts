@@ -1,5 +1,5 @@
 import { leaderOf } from '../../api/etcd/maintenance.js';
-import type { ServiceBackend } from '../../replica/requests/service-backend.js';
+import type { ServiceBackend } from '../../replica/service-backend.js';
 import { Histogram } from '../../runtime/histogram.js';
 
 /** Counts what the periodic Hellos show: round trips, failures, and changes of the leader. */

@@ -14,8 +14,8 @@ import { SamplingDecision, TraceIdRatioBasedSampler } from '@opentelemetry/sdk-t
 import type { MethodContext } from '../../api/call/context.js';
 import { pipelineMethod } from '../../api/kv/pipeline-wire.js';
 import type { CallObserver, RequestMetadata } from '../../grpc-server/call.js';
-import type { Origin } from '../../replica/requests/origin.js';
-import type { Frontend } from '../../replica/requests/service-backend.js';
+import type { Origin } from '../../replica/queue/origin.js';
+import type { Frontend } from '../../replica/requests/proposal.js';
 import { toCallError } from '../../rpc/call-error.js';
 import type { CallContext } from '../../rpc/handlers.js';
 import { requestedCluster } from '../../rpc/metadata.js';

@@ -9,7 +9,7 @@ import { storeMethods } from '../../api/store-methods.js';
 import { Gateway } from '../../gateway/gateway.js';
 import { realClock } from '../../nodejs/clock.js';
 import { realRandom } from '../../nodejs/random.js';
-import type { ServiceBackend } from '../../replica/requests/service-backend.js';
+import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { ReplicaStatus } from '../../replica/status.js';
 import type { HandlerHooks } from '../../rpc/handlers.js';
 import { metadataOf } from '../../rpc/metadata.js';

@@ -1,6 +1,6 @@
 import type { Health, ServingStatus } from '../../api/admin/health.js';
 import { realClock } from '../../nodejs/clock.js';
-import type { ServiceBackend } from '../../replica/requests/service-backend.js';
+import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
 import type { Logger } from '../../runtime/logger.js';
 import { keyValueService } from '../../api/kv/methods.js';

@@ -5,7 +5,7 @@ import {
   type EncodeStreamed,
   type MethodContext,
 } from '../../api/call/context.js';
-import type { Method } from '../../api/method.js';
+import type { Method } from '../../api/call/method.js';
 import { MethodTable } from '../../api/table.js';
 import {
   mountReplyStream,

@@ -6,7 +6,7 @@ import type { AccessControl } from '../../api/access/access-control.js';
 import type { MethodTable } from '../../api/table.js';
 import { ActivityRecord, currentSecond } from '../../page/activity.js';
 import { EventLog, healthFact, leaderFacts, memberFacts, type Fact } from '../../page/events.js';
-import type { ServiceBackend } from '../../replica/requests/service-backend.js';
+import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { ReplicaStatus } from '../../replica/status.js';
 import type { Server } from '../../rpc/server.js';
 import { listedVoters } from '../../replicated-log/listed-voters.js';

@@ -2,7 +2,7 @@ import type { RequestListener } from 'node:http';
 import { apiVersion } from '../../api/etcd/maintenance.js';
 import type { HttpApi } from '../../grpc-server/http-exchange.js';
 import { textPage, type Page, type PageAt, type PageClient } from '../../grpc-server/plain-response.js';
-import type { ServiceBackend } from '../../replica/requests/service-backend.js';
+import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { Server } from '../../rpc/server.js';
 import { isClosed } from '../../state/administration.js';
 import { hasAlarm } from '../../state/quotas/quota.js';

@@ -18,7 +18,7 @@ import { ElectionService as elections } from '../../../gen/v3electionpb/v3electi
 import { LockService as locks } from '../../../gen/v3lockpb/v3lock.js';
 import type { Stub } from '../../api/table.js';
 import { transactionToWire } from '../../client/store/wire.js';
-import type { ServiceBackend } from '../../replica/requests/service-backend.js';
+import type { ServiceBackend } from '../../replica/service-backend.js';
 import { mapOf } from '../../state/shards/map-versions.js';
 
 /** The keys that root writes are those of an election, so that `Leader` and `Observe` can reveal them too. */

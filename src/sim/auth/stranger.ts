@@ -8,7 +8,7 @@
 import { etcdPathOf } from '../../api/once.js';
 import type { EncodeStreamed, MethodContext } from '../../api/call/context.js';
 import { callUnary, type Endpoint } from '../../api/call/pipeline.js';
-import type { ServiceBackend } from '../../replica/requests/service-backend.js';
+import type { ServiceBackend } from '../../replica/service-backend.js';
 import { toCallError } from '../../rpc/call-error.js';
 import { metadataOf, requestIdKey, requestStartKey } from '../../rpc/metadata.js';
 import { bufferOf } from '../../runtime/bytes.js';

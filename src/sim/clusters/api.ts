@@ -8,7 +8,7 @@ import type { Tokens } from '../../api/access/tokens.js';
 import type { ConnectToGroup } from '../../api/shards/links.js';
 import { storeMethods } from '../../api/store-methods.js';
 import { MethodTable, type Stub } from '../../api/table.js';
-import type { ServiceBackend } from '../../replica/requests/service-backend.js';
+import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { Clock } from '../../runtime/clock.js';
 import type { Random } from '../../runtime/random.js';
 import { withPrefix, type KeyRange } from '../../state/mvcc/key-range.js';

@@ -1,7 +1,7 @@
 import type { WitnessOrder } from '../../check/linearizable/witness.js';
 import type { Slot } from '../../replicated-log/ids.js';
 import { fromBinaryString } from '../../runtime/bytes.js';
-import { decodeCommand } from '../../state/codec/command.js';
+import { decodeCommand } from '../../state/parts/command.js';
 import type { ApplyObserver } from '../../state/machine.js';
 import type { Result, WriteOperation, Command } from '../../state/operation.js';
 

@@ -5,7 +5,7 @@ import type { StoreEvent } from '../../state/mvcc/history.js';
 import { withPrefix } from '../../state/mvcc/key-range.js';
 import { isTombstone, type Version } from '../../state/mvcc/version.js';
 import type { ReadView } from '../../state/reads/read-view.js';
-import type { ServiceBackend } from '../../replica/requests/service-backend.js';
+import type { ServiceBackend } from '../../replica/service-backend.js';
 import { fromBinaryString } from '../../runtime/bytes.js';
 import { Listeners } from '../../runtime/events.js';
 

@@ -3,7 +3,7 @@ import type { Replica } from '../../replica/replica.js';
 import { toBinaryString } from '../../runtime/bytes.js';
 import type { StoreEvent } from '../../state/mvcc/history.js';
 import { isTombstone, type Version } from '../../state/mvcc/version.js';
-import { allKeys } from '../../state/shards/spans.js';
+import { allKeys } from '../../state/mvcc/spans.js';
 import { changeOf, parseLine, type Fields } from '../../trail/lines.js';
 import type { Trail } from '../../trail/trail.js';
 import type { Machine } from '../core/machine.js';

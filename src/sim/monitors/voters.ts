@@ -1,4 +1,4 @@
-import { decodeCommand } from '../../state/codec/command.js';
+import { decodeCommand } from '../../state/parts/command.js';
 import type { ApplyObserver } from '../../state/machine.js';
 import { epochOfBallot, type Ballot } from '../../replicated-log/ballot.js';
 import { majorityOf, type ReplicaId, type Slot } from '../../replicated-log/ids.js';

@@ -1,8 +1,8 @@
 import type { SlotRange } from '../../diagram/run.js';
 import type { Slot } from '../../replicated-log/ids.js';
-import { decodeCommand } from '../../state/codec/command.js';
+import { decodeCommand } from '../../state/parts/command.js';
 import type { Operation, Request, Result } from '../../state/operation.js';
-import type { OperationFrame, ResultFrame } from '../../state/pipeline-frame.js';
+import type { OperationFrame, ResultFrame } from '../../state/codec/pipeline-frame.js';
 import type { TimedEvent } from '../core/recording.js';
 import { plainWriteOf } from '../monitors/apply-order.js';
 import { only, operationText, shortValue, type MessageNote } from './words.js';

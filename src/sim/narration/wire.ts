@@ -5,7 +5,7 @@ import type * as Paxos from '../../engines/paxos/messages.js';
 import type { Forward, ForwardAnswer } from '../../engines/primary-backup/messages.js';
 import type { View } from '../../engines/primary-backup/view-state-machine.js';
 import type { Request, Result } from '../../state/operation.js';
-import type { OperationFrame, ResultFrame } from '../../state/pipeline-frame.js';
+import type { OperationFrame, ResultFrame } from '../../state/codec/pipeline-frame.js';
 import type { Ballot } from '../../replicated-log/ballot.js';
 import type { Envelope } from '../../replicated-log/header.js';
 import type { SentMessage } from '../core/recording.js';

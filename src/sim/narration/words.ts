@@ -1,6 +1,6 @@
 import { formatValue } from '../../check/report/explanation.js';
 import type { SlotRange, Step } from '../../diagram/run.js';
-import { decodeCommand } from '../../state/codec/command.js';
+import { decodeCommand } from '../../state/parts/command.js';
 import type { Command, Operation } from '../../state/operation.js';
 import { plainWriteOf } from '../monitors/apply-order.js';
 

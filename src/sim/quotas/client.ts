@@ -6,7 +6,7 @@ import { transactionToWire } from '../../client/store/wire.js';
 import { Cancellation } from '../../runtime/cancellation.js';
 import { errorMessage } from '../../runtime/errors.js';
 import type { Random } from '../../runtime/random.js';
-import { isPrefixQuotaMessage } from '../../state/quotas/check.js';
+import { isPrefixQuotaMessage } from '../../state/parts/quota-check.js';
 import type { SimulatedProcess } from '../core/process.js';
 import type { Simulation } from '../core/simulation.js';
 import { leasedPrefix, storePrefix } from '../monitors/store-changes.js';

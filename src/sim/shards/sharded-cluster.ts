@@ -15,7 +15,7 @@ import { inOneCluster } from '../../client/endpoints/cluster-binding.js';
 import { RoundRobinSelector } from '../../client/endpoints/round-robin-selector.js';
 import type { EngineName } from '../../replica/engine/engine.js';
 import { Cancellation } from '../../runtime/cancellation.js';
-import { decodeCommand } from '../../state/codec/command.js';
+import { decodeCommand } from '../../state/parts/command.js';
 import { ApiTransport, type ClientEnds } from '../clusters/api-transport.js';
 import {
   clerkConnection,

@@ -25,7 +25,7 @@ export interface StoredUser {
 /** The users and roles of etcd's Auth API. Immutable. */
 export interface Auth {
   readonly isEnabled: boolean;
-  /** Absent unless a replica has served with an access file. The file itself is no part of the state; see api/access/protection.ts. */
+  /** Absent unless a replica has served with an access file. The file itself is no part of the state; see api/admin/protection.ts. */
   readonly isProtected?: true;
   /** Absent unless a replica without a file has required certificates from the clients on other machines. */
   readonly needsCertificates?: true;

@@ -1,6 +1,6 @@
 import { tagsOf, Writer, type Reader } from '../../runtime/protobuf.js';
 import type { Issuer } from '../administration.js';
-import { noOwner, ownerField } from '../sessions/owner.js';
+import { noOwner, ownerField } from '../auth/owner.js';
 import { commandTags } from './encoded-write.js';
 
 const tags = tagsOf('synod.admin.v1.Issuer', { fence: 1, user: 2, owner: 3 });

@@ -9,7 +9,7 @@ import type {
   ResultFrame,
   TaggedOperation,
   TaggedResult,
-} from '../pipeline-frame.js';
+} from './pipeline-frame.js';
 import { getResponseTags, getTags, readGet } from './wire.js';
 
 const frameTags = tagsOf('synod.kv.v1.PipelineRequest', {

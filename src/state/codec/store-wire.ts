@@ -12,7 +12,7 @@ import { toBinaryString } from '../../runtime/bytes.js';
 import type { KeyRange } from '../mvcc/key-range.js';
 import type { Compare, Relation, Transaction, TransactionOperation } from '../mvcc/transaction.js';
 import type { SessionOperation } from '../operation.js';
-import { relations, encodeTransaction } from '../writes/transaction-codec.js';
+import { relations, encodeTransaction } from './transaction-codec.js';
 import { authChangeFromWire, authChangeToWire } from './administration-wire.js';
 import type { EncodedStoreOperation } from './encoded-write.js';
 import { quotaChangeFromWire, quotaChangeToWire } from './quota-wire.js';

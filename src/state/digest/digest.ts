@@ -3,9 +3,7 @@ import { hash64Bytes, Hasher, type Hash64 } from '../../runtime/hash.js';
 import { initialAdministration, type Administration } from '../administration.js';
 import { encodeAdministration } from '../codec/administration-wire.js';
 import type { StoreCounters } from '../mvcc/store.js';
-import { hashLimits } from '../parts/limits.js';
-import { hashMembership } from '../parts/members.js';
-import type { ClusterLimits } from '../quotas/quota.js';
+import { type ClusterLimits, quotaOrigins } from '../quotas/quota.js';
 import { latestVersion, type StateVersion } from '../versions.js';
 
 /** Input of the state digest (R13). */
@@ -65,4 +63,42 @@ export function digestOf({
   if (limits !== undefined) bytes.set(hash64Bytes(hashLimits(limits)), 132);
   bytes.set(hash64Bytes(new Hasher().bytes(encodeAdministration(administration)).finish()), 140);
   return bytes.slice(0, version.digestBytes);
+}
+
+export function hashLimits({
+  origin,
+  quotaBytes,
+  historyBytes,
+  requests,
+  isFull,
+  alarms,
+}: ClusterLimits): Hash64 {
+  const hash = new Hasher().number(quotaOrigins.indexOf(origin)).number(quotaBytes).number(historyBytes);
+  hash.number(Number(isFull));
+  for (const member of alarms) hash.text(member).number(member.length);
+  if (requests !== undefined) hash.number(requests.bytes).number(requests.operations);
+  return hash.finish();
+}
+
+/** Hashes everything in a defined order: a membership is small, and digests are rare. */
+export function hashMembership({ epochs, replicas, nextId, replaceAfterMs }: Membership): Hash64 {
+  const hash = new Hasher().number(nextId).number(epochs.length);
+  for (const { number, firstSlot, voters } of epochs) {
+    hash.number(number).number(firstSlot).number(voters.length);
+    for (const voter of voters) hash.number(voter);
+  }
+  for (const { id, directory = '', address } of replicas)
+    hash.number(id).text(directory).number(directory.length).text(address).number(address.length);
+  for (const { id, becomesVoter } of replicas) if (becomesVoter) hash.text('voter').number(id);
+  for (const { id, urls = [], announcedUrls = [] } of replicas) {
+    for (const url of urls) hash.text('url').number(id).text(url).number(url.length);
+    for (const url of announcedUrls) hash.text('announced').number(id).text(url).number(url.length);
+  }
+  for (const { id, listing } of replicas)
+    for (const text of listing === undefined ? [] : [listing.name, ...listing.clientUrls])
+      hash.text('listing').number(id).text(text).number(text.length);
+  for (const { id, loneClusterId } of replicas)
+    if (loneClusterId) hash.text('lone').number(id).text(loneClusterId);
+  if (replaceAfterMs !== undefined) hash.text('replace').number(replaceAfterMs);
+  return hash.finish();
 }

@@ -4,7 +4,7 @@
  * that an access file has identified. Every other claim empties the store.
  */
 
-import { isFencing, type ImportClaim, type ImportReport, type ImportSource } from './changeover.js';
+import { isFencing, type ImportClaim, type ImportReport, type ImportSource } from '../messages/changeover.js';
 import { canBeginImport, copiedRevision, type ImportStep } from './steps.js';
 import type { StateVersion } from '../versions.js';
 import { emptied, importLease, type ImportTarget } from './copy.js';

@@ -7,7 +7,7 @@
  *                        frozen --thaw--> (open)
  */
 
-import { holdsLeases } from './changeover.js';
+import { holdsLeases } from '../messages/changeover.js';
 import type { FreezeAction, ImportStep } from './steps.js';
 import { renewAll, type ImportTarget } from './copy.js';
 

@@ -11,7 +11,7 @@ import {
   openRelays,
   possibleLoss,
   type FenceObservation,
-} from './changeover.js';
+} from '../messages/changeover.js';
 import { canBeginImport, type ImportAction } from './steps.js';
 import type { StateVersion } from '../versions.js';
 import { beginProblem } from './claim.js';

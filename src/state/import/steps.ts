@@ -8,7 +8,7 @@ import {
   type ImportReport,
   type RelayRoute,
   type RestoredEtcd,
-} from './changeover.js';
+} from '../messages/changeover.js';
 import { highestRequestLimits, restoredRevisionLimit } from '../limits.js';
 import type { ImportedChange } from '../mvcc/import.js';
 import type { Lease } from '../mvcc/leases.js';

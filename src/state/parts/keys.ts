@@ -1,6 +1,6 @@
 import type { Sliced } from '../../runtime/time-slices.js';
 import { isClosed } from '../administration.js';
-import { isHeld } from '../import/changeover.js';
+import { isHeld } from '../messages/changeover.js';
 import { utf8Of } from '../codec/write-decoder.js';
 import { renewLeases, expireLease } from '../mvcc/operation.js';
 import { notAvailable, type GetOperation, type Result, type LeaseCommand } from '../operation.js';
@@ -8,8 +8,7 @@ import { beginEnding } from '../shards/leases.js';
 import { withExpiry } from '../shards/origin.js';
 import { servesKey, notHere } from '../shards/ownership.js';
 import type { State } from '../state.js';
-import { operationProblem } from '../validate.js';
-import { leaseProblem } from '../writes/checks.js';
+import { operationProblem, leaseProblem } from '../validate.js';
 import type { Part } from './part.js';
 import { isFenced, rightsChanged } from './users.js';
 

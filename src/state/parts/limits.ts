@@ -1,16 +1,6 @@
-import type { Limits as Message } from '../../../gen/synod/snapshot/v1/snapshot.js';
-import { Hasher, type Hash64 } from '../../runtime/hash.js';
 import { requestLimitsProblem } from '../limits.js';
 import type { Result } from '../operation.js';
-import {
-  applyLimitsCommand,
-  usedBytes,
-  afterFreeing,
-  quotaOrigins,
-  type LimitsCommand,
-  type ClusterLimits,
-} from '../quotas/quota.js';
-import { InvalidSnapshot } from '../snapshot/format.js';
+import { applyLimitsCommand, usedBytes, afterFreeing, type LimitsCommand } from '../quotas/quota.js';
 import type { State } from '../state.js';
 import type { SlotContext, Part } from './part.js';
 
@@ -50,34 +40,4 @@ export const limitsPart: Part<LimitsCommand['kind']> = {
 export function clearAlarm(state: State, bytesBefore: number): void {
   const bytes = usedBytes(state.store.versions);
   if (state.limits?.isFull === true && bytes < bytesBefore) state.limits = afterFreeing(state.limits, bytes);
-}
-
-export function hashLimits({
-  origin,
-  quotaBytes,
-  historyBytes,
-  requests,
-  isFull,
-  alarms,
-}: ClusterLimits): Hash64 {
-  const hash = new Hasher().number(quotaOrigins.indexOf(origin)).number(quotaBytes).number(historyBytes);
-  hash.number(Number(isFull));
-  for (const member of alarms) hash.text(member).number(member.length);
-  if (requests !== undefined) hash.number(requests.bytes).number(requests.operations);
-  return hash.finish();
-}
-
-export const limitsToWire = (limits: ClusterLimits): Message => ({
-  ...limits,
-  origin: quotaOrigins.indexOf(limits.origin),
-  requests: limits.requests,
-  alarms: [...limits.alarms],
-});
-
-export function limitsFromWire(message: Message): ClusterLimits {
-  const origin = quotaOrigins[message.origin];
-  if (origin === undefined) throw new InvalidSnapshot(`the origin ${message.origin} of its quota is unknown`);
-  const problem = requestLimitsProblem(message.requests);
-  if (problem !== undefined) throw new InvalidSnapshot(problem);
-  return { ...message, origin };
 }

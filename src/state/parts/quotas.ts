@@ -2,7 +2,7 @@ import { fromBinaryString, toBinaryString } from '../../runtime/bytes.js';
 import { unchanged } from '../mvcc/operation.js';
 import type { VersionedStore } from '../mvcc/store.js';
 import { notAvailable, type WriteResult } from '../operation.js';
-import { QuotaCheck } from '../quotas/check.js';
+import { QuotaCheck } from './quota-check.js';
 import { changeQuotas, prefixProblem, type QuotaChange } from '../quotas/table.js';
 import type { State } from '../state.js';
 import type { Part } from './part.js';

@@ -1,6 +1,6 @@
 import type { Random } from '../../runtime/random.js';
 import { clientId, type Command, type SessionRequest } from '../operation.js';
-import { noOwner, ownerField, type Owner } from '../sessions/owner.js';
+import { noOwner, ownerField, type Owner } from '../auth/owner.js';
 import type { Part } from './part.js';
 
 /** Random offsets are below this bound. Ids stay safe integers, and those of two clusters hardly ever overlap. */

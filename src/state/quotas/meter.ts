@@ -7,7 +7,7 @@
 import type { SliceBudget, Sliced } from '../../runtime/time-slices.js';
 import type { SizeObserver, VersionedStore } from '../mvcc/store.js';
 import { live, liveBytesOf, type Version } from '../mvcc/version.js';
-import { endless, keyRangeOf, prefixSpan } from '../shards/spans.js';
+import { endless, keyRangeOf, prefixSpan } from '../mvcc/spans.js';
 import { headroomBaseOf, headroomStepBytes } from './headroom.js';
 import { itemOfKey, type Quota, type QuotaTable } from './table.js';
 

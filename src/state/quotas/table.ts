@@ -3,7 +3,7 @@
 import { countBefore } from '../../runtime/binary-search.js';
 import { quotaCountLimit } from '../limits.js';
 import type { StoreRefusal } from '../mvcc/transaction.js';
-import { quotedKey } from '../shards/spans.js';
+import { quotedKey } from '../mvcc/spans.js';
 
 /** Part of the state version. */
 export const prefixLimitBytes = 256;

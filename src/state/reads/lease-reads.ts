@@ -3,7 +3,7 @@ import type { Clock } from '../../runtime/clock.js';
 import { ReadExpired } from '../../runtime/table.js';
 import { TimeSlices, type Sliced, type Steps } from '../../runtime/time-slices.js';
 import type { KeySet } from '../auth/key-set.js';
-import { LeaseCoverage } from './lease-coverage.js';
+import { LeaseCoverage } from '../auth/lease-coverage.js';
 import type { RunningRead } from '../mvcc/disk/backend.js';
 import { leasedKeys } from '../mvcc/leased-keys.js';
 import type { VersionedStore } from '../mvcc/store.js';

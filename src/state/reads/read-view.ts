@@ -31,7 +31,7 @@ import { rangeOperationsOf, RequestMemory, type MemoryBudget } from './request-m
 import type { ResponseHistory } from './response-history.js';
 import { footprintOf, hasRangeAt, readsLostHistory, servesTransaction } from '../shards/ownership.js';
 import { movedReplyOf, ranElsewhere } from '../shards/replies.js';
-import { borderLimitBytes } from '../shards/spans.js';
+import { borderLimitBytes } from '../mvcc/spans.js';
 import type { StateVersion } from '../versions.js';
 import type { WaitingResponses } from './waiting-responses.js';
 

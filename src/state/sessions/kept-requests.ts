@@ -9,7 +9,7 @@ import { Hasher, HashSum, type Hash64 } from '../../runtime/hash.js';
 import type { KeptRequestLimits } from '../limits.js';
 import type { RequestBlock } from '../mvcc/disk/file.js';
 import { covers, isUndated, unionOf, type Period, type Periods } from './forgotten-starts.js';
-import type { Owner } from './owner.js';
+import type { Owner } from '../auth/owner.js';
 import { indexBytesPerRecord, RequestIndex } from './request-index.js';
 import { encodeRecord, recordsIn, type RequestRecord } from './request-record.js';
 

@@ -1,20 +1,34 @@
 import { Hasher, HashSum, type Hash64 } from '../../runtime/hash.js';
-import { hashText } from '../texts/hashed-text.js';
+import { hashText } from '../../runtime/hashed-text.js';
 import { recordedRepliesLimitBytes, type KeptRequestLimits } from '../limits.js';
 import type { WriteResult } from '../operation.js';
 import { KeptRequests, type KeptView } from './kept-requests.js';
 import { requestName } from './request-name.js';
 import type { RequestRecord } from './request-record.js';
-import { noOwner, ownerField, type Owner } from './owner.js';
-import { recordedReply, replyBytes, resultText, type RecordedReply } from './session-entry.js';
+import { noOwner, ownerField, type Owner } from '../auth/owner.js';
+import {
+  recordedReply,
+  replyBytes,
+  resultText,
+  type RecordedReply,
+  type WriteIdentity,
+  type ReplyFragment,
+} from './session-entry.js';
 import { Shares, type Measure } from './shares.js';
-import type { RequestFragment } from '../snapshot/format.js';
-import type { WriteIdentity } from '../writes/write-identity.js';
 
 /** Part of the state version, like the limits of values. `Shares` decides which request goes when there are more. */
 export const requestLimit = 65_536;
 /** Limit of the recorded replies. Only those to PutHash have more than 64 bytes. */
 const repliesLimitBytes = 64 * 1024 * 1024;
+
+/** A request, or part of one whose reply does not fit into a chunk. */
+export interface RequestFragment {
+  readonly id: string;
+  readonly key?: string | undefined;
+  readonly isImported?: boolean | undefined;
+  readonly owner?: Owner;
+  readonly reply: ReplyFragment;
+}
 
 /** A write that its client has named. The `sequence` of its reply counts these writes. */
 export interface RecordedRequest {

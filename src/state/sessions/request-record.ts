@@ -4,7 +4,7 @@ import type { Hash64 } from '../../runtime/hash.js';
 import { Reader, tagsOf, Writer } from '../../runtime/protobuf.js';
 import { isStoreRefusal } from '../mvcc/transaction.js';
 import { recordedRefusals, type WriteResult } from '../operation.js';
-import type { Owner } from './owner.js';
+import type { Owner } from '../auth/owner.js';
 import { kindNumbers } from './session-entry.js';
 
 export interface RequestRecord {

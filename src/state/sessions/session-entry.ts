@@ -1,11 +1,27 @@
-import { Hasher, HashSum, type Hash64 } from '../../runtime/hash.js';
+import { Hasher, HashSum, type Hash64, sameHash, emptyHash } from '../../runtime/hash.js';
 import { InFlightMap } from '../../runtime/in-flight-map.js';
-import type { HashedText } from '../texts/hashed-text.js';
+import type { HashedText } from '../../runtime/hashed-text.js';
 import type { ClientId, WriteResult } from '../operation.js';
-import { noOwner } from './owner.js';
+import { noOwner } from '../auth/owner.js';
 
 /** Fixed part of a recorded reply's size. */
 const replyOverheadBytes = 64;
+
+/** Distinguishes a copy of a write from another write with the same sequence. */
+export interface WriteIdentity {
+  /** Hash of the operation and its arguments; recorded with the reply. */
+  readonly hash: Hash64;
+  /** Whether the hash was recorded for a copy of this write. */
+  hasHash(recorded: Hash64): boolean;
+}
+
+export const identityOf = (hash: Hash64): WriteIdentity => ({
+  hash,
+  hasHash: (recorded) => sameHash(recorded, hash),
+});
+
+/** For what is recognized by its sequence alone. */
+export const noIdentity = identityOf(emptyHash);
 
 /** A recorded result of a write. `first` and `second` are the hash of the reply. */
 export interface RecordedReply extends Hash64 {
@@ -14,6 +30,13 @@ export interface RecordedReply extends Hash64 {
   /** Text in the result; empty if there is none. */
   readonly text: HashedText;
   /** `WriteIdentity.hash`; undefined if the write was applied in state version 1. */
+  readonly writeHash: Hash64 | undefined;
+}
+
+/** A recorded reply, or part of one whose text does not fit into a chunk. */
+export interface ReplyFragment {
+  readonly sequence: number;
+  readonly result: WriteResult;
   readonly writeHash: Hash64 | undefined;
 }
 

@@ -1,6 +1,6 @@
 import sortedBTree from 'sorted-btree';
 import { HashSum, type Hash64 } from '../../runtime/hash.js';
-import { hashText } from '../texts/hashed-text.js';
+import { hashText } from '../../runtime/hashed-text.js';
 import { recordedRepliesLimitBytes, type SessionParameters } from '../limits.js';
 import {
   clientId,
@@ -10,10 +10,16 @@ import {
   type WriteResult,
   type Result,
 } from '../operation.js';
-import { mayUse, noOwner, replicasOwner, type Owner } from './owner.js';
-import { recordedReply, resultText, SessionEntry, type RecordedReply } from './session-entry.js';
+import { mayUse, noOwner, replicasOwner, type Owner } from '../auth/owner.js';
+import {
+  recordedReply,
+  resultText,
+  SessionEntry,
+  type RecordedReply,
+  noIdentity,
+  type WriteIdentity,
+} from './session-entry.js';
 import { Shares, type Measure } from './shares.js';
-import { noIdentity, type WriteIdentity } from '../writes/write-identity.js';
 
 export type WriteDecision =
   | { readonly kind: 'run' }

@@ -5,7 +5,7 @@
  * All results follow from the present records alone, so a replica that has loaded a snapshot evicts the same ones (R13).
  */
 import sortedBTree from 'sorted-btree';
-import type { Owner } from './owner.js';
+import type { Owner } from '../auth/owner.js';
 
 export type Measure = 'count' | 'bytes';
 

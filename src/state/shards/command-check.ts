@@ -18,7 +18,7 @@ import { groupOf, isVacant, rootGroup } from './map.js';
 import { mapLimits } from './map-changes.js';
 import { isPartition } from './map-differences.js';
 import { requestsIn } from './pieces.js';
-import { allKeys, borderLimitBytes, endless, includes, type Span } from './spans.js';
+import { allKeys, borderLimitBytes, endless, includes, type Span } from '../mvcc/spans.js';
 
 export const isBorder = (key: string): boolean =>
   key.length <= borderLimitBytes && key !== unlimited && /^[\0-\xff]*$/.test(key);

@@ -12,7 +12,7 @@ import {
 import type { Sliced } from '../../runtime/time-slices.js';
 import { isClosed, type Administration } from '../administration.js';
 import { hasProtection, withoutProtection, withProtectionOf } from '../auth/auth.js';
-import { holdsLeases } from '../import/changeover.js';
+import { holdsLeases } from '../messages/changeover.js';
 import { decodeAdministration } from '../codec/administration-wire.js';
 import { untilCompacted } from '../mvcc/history.js';
 import { initialCounters, type VersionedStore } from '../mvcc/store.js';

@@ -1,7 +1,7 @@
 import type { Place } from '../../../gen/synod/shard/v1/state.js';
 import { placeOf, sum, type Account, type Weighed } from './accounts.js';
 import { sizeText } from './room.js';
-import { quotedKey } from './spans.js';
+import { quotedKey } from '../mvcc/spans.js';
 
 export interface Drain {
   /** Shards without weight are left out, because they are spread by count. */

@@ -9,7 +9,7 @@ import type { KeyRange } from '../mvcc/key-range.js';
 import { emptyMap, rootGroup } from './map.js';
 import { mapOf } from './map-versions.js';
 import { partAt } from './search.js';
-import { allKeys, partsIn, spanOf, type Span } from './spans.js';
+import { allKeys, partsIn, spanOf, type Span } from '../mvcc/spans.js';
 
 export const noKeys: Holding = {
   ...allKeys,

@@ -8,7 +8,7 @@ import type { LeaseId } from '../mvcc/version.js';
 import type { StateVersion } from '../versions.js';
 import { isReadable, isWritable } from './holdings.js';
 import { rootGroup } from './map.js';
-import { allKeys, cutAt, includes, keyRangeOf, overlaps, partsIn, type Span } from './spans.js';
+import { allKeys, cutAt, includes, keyRangeOf, overlaps, partsIn, type Span } from '../mvcc/spans.js';
 
 // Group 1 has each lease, with the spans in which it can have keys (S13). Another group has a copy, with the spans in which it accepts
 // further keys, as long as it has such spans or keys.

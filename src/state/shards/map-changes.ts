@@ -13,7 +13,7 @@ import { compareKeys } from '../mvcc/key-range.js';
 import { laneCount } from '../mvcc/lanes.js';
 import { groupOf, isVacant, movesOf, rootGroup, spread, withMoves } from './map.js';
 import { withBorders, withPlan } from './map-plans.js';
-import { overlaps, partsIn, prefixSpan, quotedKey, updated, type Span } from './spans.js';
+import { overlaps, partsIn, prefixSpan, quotedKey, updated, type Span } from '../mvcc/spans.js';
 import { isBetweenUnits, ruleOf, unitOf } from './units.js';
 
 /** Part of the state version. */

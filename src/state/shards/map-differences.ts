@@ -1,6 +1,6 @@
 import type { ShardMap } from '../../../gen/synod/shard/v1/state.js';
 import { countBefore } from '../../runtime/binary-search.js';
-import { endless, type Span } from './spans.js';
+import { endless, type Span } from '../mvcc/spans.js';
 
 export const isPartition = (spans: readonly Span[]): boolean =>
   spans.at(-1)?.end === endless && spans.every(({ start }, index) => start === (spans[index - 1]?.end ?? ''));

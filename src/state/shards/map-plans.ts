@@ -1,7 +1,7 @@
 import type { Assignment, Plan, ShardMap } from '../../../gen/synod/shard/v1/state.js';
 import { movingShards } from './map.js';
 import { partAt } from './search.js';
-import { cutAt } from './spans.js';
+import { cutAt } from '../mvcc/spans.js';
 import { unitOf } from './units.js';
 
 /** The borders of an operator are never removed by the balancer. */

@@ -1,5 +1,5 @@
 import type { Assignment, Group, Move, ShardMap } from '../../../gen/synod/shard/v1/state.js';
-import { allKeys, partsIn } from './spans.js';
+import { allKeys, partsIn } from '../mvcc/spans.js';
 import { ruleOf } from './units.js';
 
 /** The group that holds the map, the users and the leases. */

@@ -20,7 +20,7 @@ import { copyLease, pruneCopies, withRaisedFence } from './leases.js';
 import { rootGroup } from './map.js';
 import type { KeptRequestLimits } from '../limits.js';
 import { importPiece, pieceBytes, type GroupData } from './pieces.js';
-import { keyRangeOf, partsIn, updated, type Span } from './spans.js';
+import { keyRangeOf, partsIn, updated, type Span } from '../mvcc/spans.js';
 
 export interface MoveContext extends GroupData {
   /** Whether the quota has room for this many keys and bytes. */

@@ -5,7 +5,7 @@ import type { VersionReader } from '../mvcc/reader.js';
 import { live, revisionOf, valueBytesOf, type Version } from '../mvcc/version.js';
 import { highest } from './holdings.js';
 import { partAt } from './search.js';
-import { includes, type Span } from './spans.js';
+import { includes, type Span } from '../mvcc/spans.js';
 
 interface Wanted {
   readonly span: Span;

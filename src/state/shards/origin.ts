@@ -5,7 +5,7 @@
 import type { Administration } from '../administration.js';
 import type { Auth } from '../auth/auth.js';
 import { backupProblem } from './holdings.js';
-import type { DataOrigin, Sharding } from './messages.js';
+import type { DataOrigin, Sharding } from '../messages/shards.js';
 
 export interface StoreCounts {
   readonly revision: number;

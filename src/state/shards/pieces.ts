@@ -9,19 +9,18 @@ import {
 } from '../../../gen/synod/shard/v1/state.js';
 import { bufferOf, fromBinaryString } from '../../runtime/bytes.js';
 import type { KeptRequestLimits } from '../limits.js';
-import { hashText } from '../texts/hashed-text.js';
+import { hashText } from '../../runtime/hashed-text.js';
 import type { VersionedStore } from '../mvcc/store.js';
 import { hashBytes, live, revisionOf, valueBytesOf, type LeaseId, type Version } from '../mvcc/version.js';
-import { noOwner } from '../sessions/owner.js';
-import type { RecentRequests } from '../sessions/recent-requests.js';
+import { noOwner } from '../auth/owner.js';
+import type { RecentRequests, RequestFragment } from '../sessions/recent-requests.js';
 import { hasStart, idIn, startIn } from '../sessions/request-name.js';
 import { resultText } from '../sessions/session-entry.js';
-import type { RequestFragment } from '../snapshot/format.js';
 import { decodeChunk, encodeChunk } from '../snapshot/wire.js';
 import { holdingOf, isLeaving } from './holdings.js';
 import { nameOf } from './leases.js';
 import { partAt } from './search.js';
-import { includes, keyRangeOf } from './spans.js';
+import { includes, keyRangeOf } from '../mvcc/spans.js';
 
 /** What moves with a range. */
 export interface GroupData {

@@ -6,7 +6,7 @@ import type { VersionedStore } from '../mvcc/store.js';
 import { awaitsRoot, noKeys, unjoined } from './holdings.js';
 import { cursorAt, deleteSome, revisionMargin } from './move-steps.js';
 import { isEmpty, isUntouched, type StoreCounts } from './origin.js';
-import { haveSameKeys, partsIn, quotedKey, updated } from './spans.js';
+import { haveSameKeys, partsIn, quotedKey, updated } from '../mvcc/spans.js';
 
 /** Part of the state version. */
 const leasesPerStep = 256;

@@ -11,7 +11,7 @@ import {
 import { isReadable, isUndropped, noKeys, unjoined } from './holdings.js';
 import { rootGroup, vacancy } from './map.js';
 import { partAt } from './search.js';
-import { allKeys, cutAt, type Span } from './spans.js';
+import { allKeys, cutAt, type Span } from '../mvcc/spans.js';
 
 /** What a backup keeps of the map: the rules, and the present owners. */
 export const layoutOf = (map: ShardMap): ShardMap => ({

@@ -1,5 +1,5 @@
 import type { UnitRule } from '../../../gen/synod/shard/v1/state.js';
-import { overlaps, prefixSpan, type Span } from './spans.js';
+import { overlaps, prefixSpan, type Span } from '../mvcc/spans.js';
 
 /** The rule with the longest matching prefix. @param rules sorted by prefix */
 export const ruleOf = (rules: readonly UnitRule[], key: string): UnitRule | undefined =>

@@ -25,7 +25,12 @@ import {
   stateVersions,
   type StateVersion,
 } from '../versions.js';
-import { chunkLimitBytes, InvalidSnapshot, UnsupportedSnapshot, type SnapshotHeader } from './format.js';
+import {
+  chunkLimitBytes,
+  InvalidSnapshot,
+  UnsupportedSnapshot,
+  type SnapshotHeader,
+} from '../chunks/format.js';
 import { SnapshotReader } from './reader.js';
 import { hasVersionsOfThree, textsOfThree, threeWithVersions } from '../upgrade/version-three.js';
 import { decodeChunk, encodeChunk } from './wire.js';

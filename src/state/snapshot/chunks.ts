@@ -3,19 +3,13 @@ import type { Administration } from '../administration.js';
 import { encodeAdministration } from '../codec/administration-wire.js';
 import { requestIdLimitBytes } from '../limits.js';
 import type { WriteResult } from '../operation.js';
-import { noOwner, ownerField } from '../sessions/owner.js';
-import type { RequestsView } from '../sessions/recent-requests.js';
-import type { RecordedReply } from '../sessions/session-entry.js';
+import { noOwner, ownerField } from '../auth/owner.js';
+import type { RequestsView, RequestFragment } from '../sessions/recent-requests.js';
+import type { RecordedReply, ReplyFragment } from '../sessions/session-entry.js';
 import type { SessionsView } from '../sessions/sessions.js';
 import type { StateVersion } from '../versions.js';
-import type {
-  ChunkContent,
-  ReplyFragment,
-  RequestFragment,
-  SessionFragment,
-  StoreSnapshot,
-} from './format.js';
-import { contentLimitBytes, pack, slices, type Sized } from './packing.js';
+import type { ChunkContent, SessionFragment, StoreSnapshot } from '../chunks/format.js';
+import { contentLimitBytes, pack, slices, type Sized } from '../chunks/packing.js';
 
 /** The parts of a state that can exceed a chunk. */
 export interface StateContent {

@@ -2,13 +2,13 @@ import type { Administration } from '../administration.js';
 import { decodeAdministration } from '../codec/administration-wire.js';
 import type { Lease } from '../mvcc/leases.js';
 import { appendBytes, hashBytes, versionOf, withOrigin, type Version } from '../mvcc/version.js';
-import { appendText, hashText, type HashedText } from '../texts/hashed-text.js';
+import { appendText, hashText, type HashedText } from '../../runtime/hashed-text.js';
 import { highestRequestLimits, keyLimitBytes, valueLimitBytes } from '../limits.js';
 import type { WriteResult } from '../operation.js';
 import type { KeptView } from '../sessions/kept-requests.js';
-import { ownerField } from '../sessions/owner.js';
-import { recordedReply, resultText } from '../sessions/session-entry.js';
-import type { RecordedRequest } from '../sessions/recent-requests.js';
+import { ownerField } from '../auth/owner.js';
+import { recordedReply, resultText, type ReplyFragment } from '../sessions/session-entry.js';
+import type { RecordedRequest, RequestFragment } from '../sessions/recent-requests.js';
 import type { RestoredSession } from '../sessions/sessions.js';
 import { stateVersionOf } from '../versions.js';
 import {
@@ -16,12 +16,10 @@ import {
   type EntryFragment,
   type SnapshotHeader,
   type ChunkContent,
-  type ReplyFragment,
-  type RequestFragment,
   type SessionFragment,
   type VersionFragment,
   type VersionsContent,
-} from './format.js';
+} from '../chunks/format.js';
 
 /** Receives the content of a snapshot in order, with fragments joined. */
 export interface SnapshotSink {

@@ -12,7 +12,7 @@ import { emptyStore } from '../mvcc/store.js';
 import { tallyFor } from '../mvcc/tally.js';
 import { addHashes } from '../sessions/kept-requests.js';
 import type { NewSink, StateBuilder } from './builder.js';
-import { storeChunks } from './store-chunks.js';
+import { storeChunks } from '../chunks/store-chunks.js';
 import { createSnapshot, type ViewSnapshot } from './writer.js';
 
 // A state file holds everything but the versions as a snapshot of a state without keys: slot, members, users, sessions, requests and

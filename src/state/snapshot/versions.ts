@@ -1,7 +1,7 @@
 import { Reader, tagsOf, Writer } from '../../runtime/protobuf.js';
 import { readBytes } from '../codec/write-decoder.js';
 import type { Origin } from '../mvcc/version.js';
-import type { VersionFragment, VersionsContent } from './format.js';
+import type { VersionFragment, VersionsContent } from '../chunks/format.js';
 
 const partTags = tagsOf('synod.snapshot.v1.Part', { newest: 6, superseded: 7 });
 const listTags = tagsOf('synod.snapshot.v1.Versions', { versions: 1 });

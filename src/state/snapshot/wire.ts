@@ -6,27 +6,44 @@ import {
   type Request as RequestMessage,
   type StoreRevisions as StoreRevisionsMessage,
   type Version as VersionMessage,
+  type Limits as LimitsMessage,
 } from '../../../gen/synod/snapshot/v1/snapshot.js';
 import { bufferOf } from '../../runtime/bytes.js';
 import { hash64Bytes, hash64From } from '../../runtime/hash.js';
-import { hashText } from '../texts/hashed-text.js';
+import { requestLimitsProblem } from '../limits.js';
+import { quotaOrigins, type ClusterLimits } from '../quotas/quota.js';
+import { hashText } from '../../runtime/hashed-text.js';
 import { isStoreRefusal } from '../mvcc/transaction.js';
 import { hashBytes, type HashedBytes } from '../mvcc/version.js';
 import { clientId, type WriteResult } from '../operation.js';
-import { ownerField } from '../sessions/owner.js';
-import { limitsToWire, limitsFromWire } from '../parts/limits.js';
-import { membershipToWire, membershipFromWire } from '../parts/members.js';
+import { ownerField } from '../auth/owner.js';
+import { membershipToWire, membershipFromWire } from '../codec/membership-wire.js';
+import type { ReplyFragment } from '../sessions/session-entry.js';
+import type { RequestFragment } from '../sessions/recent-requests.js';
 import {
   InvalidSnapshot,
   type ChunkContent,
-  type ReplyFragment,
-  type RequestFragment,
   type SessionFragment,
   type SnapshotHeader,
   type StoreHeader,
   type VersionFragment,
-} from './format.js';
+} from '../chunks/format.js';
 import { decodeVersions, encodeVersions } from './versions.js';
+
+export const limitsToWire = (limits: ClusterLimits): LimitsMessage => ({
+  ...limits,
+  origin: quotaOrigins.indexOf(limits.origin),
+  requests: limits.requests,
+  alarms: [...limits.alarms],
+});
+
+export function limitsFromWire(message: LimitsMessage): ClusterLimits {
+  const origin = quotaOrigins[message.origin];
+  if (origin === undefined) throw new InvalidSnapshot(`the origin ${message.origin} of its quota is unknown`);
+  const problem = requestLimitsProblem(message.requests);
+  if (problem !== undefined) throw new InvalidSnapshot(problem);
+  return { ...message, origin };
+}
 
 const storeToWire = ({ limits, ...revisions }: StoreHeader): StoreRevisionsMessage => ({
   ...revisions,

@@ -23,9 +23,9 @@ import {
   type ChunkContent,
   type StoreHeader,
   type VersionsContent,
-} from './format.js';
+} from '../chunks/format.js';
 import { SnapshotReader, type SnapshotSink } from './reader.js';
-import { storeChunks, versionChunks } from './store-chunks.js';
+import { storeChunks, versionChunks } from '../chunks/store-chunks.js';
 import { decodeChunk, encodeChunk } from './wire.js';
 
 /** An immutable view of the whole state. */

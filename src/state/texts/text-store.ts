@@ -1,7 +1,7 @@
 import type { BytesWrite } from '../codec/write-decoder.js';
 import type { StoreCounters, VersionedStore } from '../mvcc/store.js';
 import type { GetOperation, Result, WriteResult } from '../operation.js';
-import type { StoreSnapshot } from '../snapshot/format.js';
+import type { StoreSnapshot } from '../chunks/format.js';
 
 /**
  * The keys and values of the replicated state. `VersionedTexts` is the current implementation, and upgrade/ has that of state

@@ -5,8 +5,8 @@ import { appendBytes, hashBytes, valueOf, type HashedBytes, type Version } from 
 import { chainHash } from './fnv.js';
 import { copiedValueLimitBytes, valueLimitBytes } from '../limits.js';
 import type { GetOperation, Result, WriteResult } from '../operation.js';
-import type { StoreSnapshot } from '../snapshot/format.js';
-import { storeChunks } from '../snapshot/store-chunks.js';
+import type { StoreSnapshot } from '../chunks/format.js';
+import { storeChunks } from '../chunks/store-chunks.js';
 import type { StateStore } from './text-store.js';
 import { utf8Of, type BytesWrite } from '../codec/write-decoder.js';
 

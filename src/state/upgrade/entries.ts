@@ -1,8 +1,8 @@
 import { emptyHash, Hasher, type Hash64 } from '../../runtime/hash.js';
-import { hashText, type HashedText } from '../texts/hashed-text.js';
+import { hashText, type HashedText } from '../../runtime/hashed-text.js';
 import type { StoreCounters } from '../mvcc/store.js';
-import type { ChunkContent, EntryFragment } from '../snapshot/format.js';
-import { contentLimitBytes, pack, slices, type Sized } from '../snapshot/packing.js';
+import type { ChunkContent, EntryFragment } from '../chunks/format.js';
+import { contentLimitBytes, pack, slices, type Sized } from '../chunks/packing.js';
 
 /** The length separates the key from the value in the hash. */
 export const keyHash = (key: string): Hash64 => new Hasher().text(key).number(key.length);

@@ -1,7 +1,7 @@
 import { Store } from './store.js';
 import type { StateStore } from '../texts/text-store.js';
 import { stateVersionOf, type StateVersion } from '../versions.js';
-import { InvalidSnapshot, type SnapshotHeader } from '../snapshot/format.js';
+import { InvalidSnapshot, type SnapshotHeader } from '../chunks/format.js';
 
 /**
  * The first software with state version 3 kept versions of its keys, and wrote snapshots in format 2. Its clients had only KVService,

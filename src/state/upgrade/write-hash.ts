@@ -1,6 +1,6 @@
 import { Hasher, type Hash64 } from '../../runtime/hash.js';
 import type { BytesWrite } from '../codec/write-decoder.js';
-import { hashText } from '../texts/hashed-text.js';
+import { hashText } from '../../runtime/hashed-text.js';
 import type { WriteOperation } from '../operation.js';
 import { kindNumbers } from '../sessions/session-entry.js';
 import { textOf } from '../texts/versioned-texts.js';

@@ -2,7 +2,7 @@ import type { Clock } from '../../runtime/clock.js';
 import { TimeSlices } from '../../runtime/time-slices.js';
 import type { VersionedStore } from '../mvcc/store.js';
 import { endsVersion, liveBytesOf } from '../mvcc/version.js';
-import { endless, includes, keyRangeOf, type Span } from '../shards/spans.js';
+import { endless, includes, keyRangeOf, type Span } from '../mvcc/spans.js';
 import { folderOf, Sums, type Grouping } from './prefixes.js';
 
 export type SpaceSums = Sums<'keys' | 'bytes' | 'historyBytes'>;

@@ -22,25 +22,20 @@ import {
   type WriteResult,
 } from '../operation.js';
 import { keptRequestLimitsOf } from '../machine-options.js';
-import { noOwner } from '../sessions/owner.js';
+import { noOwner } from '../auth/owner.js';
 import { idIn, startIn } from '../sessions/request-name.js';
 import type { SlotContext } from '../parts/part.js';
 import { applyQuotaChange, quotaCheckOf } from '../parts/quotas.js';
 import { runOverGroups } from '../parts/shards.js';
 import { isFenced, rightsChanged, applyAuthChange } from '../parts/users.js';
 import { notHere, acceptsKey, acceptsOperation, readsLostHistory, footprintOf } from '../shards/ownership.js';
-import { borderLimitBytes } from '../shards/spans.js';
+import { borderLimitBytes } from '../mvcc/spans.js';
 import type { State } from '../state.js';
 import { noSpace } from '../texts/versioned-texts.js';
 import { isFreeRewrite } from './claim-rewrite.js';
 import { textsOf, type Write } from './entry.js';
-import {
-  noIdentity,
-  storeWriteIdentity,
-  BytesWriteIdentity,
-  identityOf,
-  type WriteIdentity,
-} from './write-identity.js';
+import { noIdentity, identityOf, type WriteIdentity } from '../sessions/session-entry.js';
+import { storeWriteIdentity, BytesWriteIdentity } from './write-identity.js';
 
 /** An operation whose texts are hashed. */
 type Prepared = SessionOperation | BytesWrite;

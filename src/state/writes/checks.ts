@@ -1,11 +1,8 @@
 import type { KeyRange } from '../mvcc/key-range.js';
 import type { TransactionOperation, Transaction } from '../mvcc/transaction.js';
-import type { LeaseId } from '../mvcc/version.js';
 import type { SessionOperation } from '../operation.js';
 import { prefixProblem } from '../quotas/table.js';
-
-export const leaseProblem = (id: LeaseId): string | undefined =>
-  id === '0' ? 'the number 0 stands for no lease' : undefined;
+import { leaseProblem } from '../validate.js';
 
 const keyProblem = (key: string): string | undefined =>
   key === '' ? 'a key is empty; a key has at least 1 byte' : undefined;

@@ -7,12 +7,12 @@ import { Issuer as IssuerMessage } from '../../../gen/synod/admin/v1/admin.js';
 import { toBinaryString } from '../../runtime/bytes.js';
 import { Reader } from '../../runtime/protobuf.js';
 import type { Issuer } from '../administration.js';
-import { decodeCommand } from '../codec/command.js';
+import { decodeCommand } from '../parts/command.js';
 import { readSession, commandTags, argumentTags } from '../codec/encoded-write.js';
 import { readIssuer } from '../codec/issuer.js';
 import type { WriteOperation, Session, SessionOperation, Command, WriteCommand } from '../operation.js';
-import { ownerField } from '../sessions/owner.js';
-import { readTransaction } from './transaction-codec.js';
+import { ownerField } from '../auth/owner.js';
+import { readTransaction } from '../codec/transaction-codec.js';
 
 /** A write of `KVService`. */
 export interface TextWrite {

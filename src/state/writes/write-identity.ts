@@ -1,26 +1,10 @@
-import { sameHash, emptyHash, Hasher, type Hash64 } from '../../runtime/hash.js';
+import { sameHash, Hasher, type Hash64 } from '../../runtime/hash.js';
 import { Reader, varintBytes, Writer } from '../../runtime/protobuf.js';
 import { commandTags } from '../codec/encoded-write.js';
 import type { BytesWrite } from '../codec/write-decoder.js';
 import { textHashOf } from '../upgrade/write-hash.js';
 import { hasStart, idIn } from '../sessions/request-name.js';
-import { kindNumbers } from '../sessions/session-entry.js';
-
-/** Distinguishes a copy of a write from another write with the same sequence. */
-export interface WriteIdentity {
-  /** Hash of the operation and its arguments; recorded with the reply. */
-  readonly hash: Hash64;
-  /** Whether the hash was recorded for a copy of this write. */
-  hasHash(recorded: Hash64): boolean;
-}
-
-export const identityOf = (hash: Hash64): WriteIdentity => ({
-  hash,
-  hasHash: (recorded) => sameHash(recorded, hash),
-});
-
-/** For what is recognized by its sequence alone. */
-export const noIdentity = identityOf(emptyHash);
+import { kindNumbers, type WriteIdentity, identityOf } from '../sessions/session-entry.js';
 
 /** Identity from state version 3 on. Recognizes copies of writes that were recorded before. */
 export class BytesWriteIdentity implements WriteIdentity {

@@ -8,7 +8,7 @@ import { AccessControl } from '../../../src/api/access/access-control.js';
 import { AccessFile } from '../../../src/api/access/access-file.js';
 import { parsePolicy } from '../../../src/api/access/policy-document.js';
 import { toEtcdError } from '../../../src/api/etcd/errors.js';
-import { unary } from '../../../src/api/method.js';
+import { unary } from '../../../src/api/call/method.js';
 import { recordCertificateName } from '../../../src/rpc/certificate-name.js';
 import { Server as RpcServer } from '../../../src/rpc/server.js';
 import { mount } from '../../../src/server/services/mount.js';

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { KVService } from '../../../gen/etcdserverpb/rpc.js';
 import { decode } from '../../../src/api/call/decode.js';
-import type { Method } from '../../../src/api/method.js';
+import type { Method } from '../../../src/api/call/method.js';
 import { MalformedRequest } from '../../../src/rpc/decoding.js';
 
 describe('the stage that decodes requests', () => {

@@ -8,7 +8,7 @@ import { ElectionService } from '../../../gen/v3electionpb/v3election.js';
 import { ClerkError } from '../../../src/index.js';
 import { CallError } from '../../../src/rpc/call-error.js';
 import { requestIdKey } from '../../../src/rpc/metadata.js';
-import { ownerNamed } from '../../../src/api/access/owner.js';
+import { ownerNamed } from '../../../src/api/call/owner.js';
 import { RecentRequests } from '../../../src/state/sessions/recent-requests.js';
 import { forClient, forLoopback, forPeer, TestAuthority } from '../../support/certificates.js';
 import { Groups, shards } from '../../support/groups.js';

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { RangeResponse } from '../../../gen/etcdserverpb/rpc.js';
 import { GroupCall_Hold as Hold } from '../../../gen/synod/group/v1/group.js';
-import { CopyMemory, NoRoom } from '../../../src/api/shards/copy-memory.js';
+import { CopyMemory, NoRoom } from '../../../src/api/call/copy-memory.js';
 import { HeldResponses } from '../../../src/api/shards/held-responses.js';
 import { RangeCollector } from '../../../src/api/shards/range-collector.js';
 import { relay } from '../../../src/api/shards/relay.js';

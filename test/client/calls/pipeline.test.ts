@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { Pipeline } from '../../../src/client/calls/pipeline.js';
 import { clientId, type Operation, type Result, type Session } from '../../../src/state/operation.js';
-import type { OperationFrame, ResultFrame } from '../../../src/state/pipeline-frame.js';
+import type { OperationFrame, ResultFrame } from '../../../src/state/codec/pipeline-frame.js';
 import type { CallOptions, DuplexEvents } from '../../../src/rpc/call.js';
 import { CallError } from '../../../src/rpc/call-error.js';
 import { Cancellation } from '../../../src/runtime/cancellation.js';

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import type { BaseClerk } from '../../../src/client/base-clerk.js';
 import { ClerkError } from '../../../src/client/errors.js';
-import { encodeCommand } from '../../../src/state/codec/command.js';
+import { encodeCommand } from '../../../src/state/parts/command.js';
 import { chainHash } from '../../../src/state/texts/fnv.js';
 import type { ClientId, Result } from '../../../src/state/operation.js';
 import type { EngineName } from '../../../src/replica/engine/engine.js';

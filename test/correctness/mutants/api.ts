@@ -10,7 +10,7 @@ export const apiMutants: readonly Mutant[] = [
     engine,
     edits: [
       {
-        file: 'api/method.js',
+        file: 'api/call/method.js',
         find: 'tasks.run(taskOf(request, call), call, detour)',
         replace:
           "{ const task = taskOf(request, call); const done = tasks.run(task, call, detour); return codec.path.endsWith('/Put') && 'compares' in request ? Promise.race([done, task.respond({ revision: 1 })]) : done; }",
@@ -290,6 +290,6 @@ export const apiMutants: readonly Mutant[] = [
     rule: 'S4: a read checks ownership after its barrier',
     engine,
     detectedBy: 'state/shards/moves',
-    edits: [{ file: 'api/shards/route.js', find: '!holdings.every(isReadable)', replace: 'false' }],
+    edits: [{ file: 'api/call/route.js', find: '!holdings.every(isReadable)', replace: 'false' }],
   },
 ];

@@ -143,7 +143,7 @@ export const batchMutants: readonly Mutant[] = [
     detectedBy: 'state/entry',
     edits: [
       {
-        file: 'state/writes/transaction-codec.js',
+        file: 'state/codec/transaction-codec.js',
         find: 'reader.decimal(putTags.lease)',
         replace: 'undefined',
       },

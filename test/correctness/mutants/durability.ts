@@ -220,7 +220,7 @@ export const durabilityMutants: readonly Mutant[] = [
         replace: 'segmentBytes: sizes[0]',
       },
     ],
-    edits: [{ file: 'replica/membership/membership-store.js', find: '...engineRecords]', replace: ']' }],
+    edits: [{ file: 'replica/directory/membership-store.js', find: '...engineRecords]', replace: ']' }],
   },
   {
     name: 'segment-dropped-by-floor',

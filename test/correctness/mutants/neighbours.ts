@@ -54,6 +54,6 @@ export const neighbourMutants: readonly Mutant[] = [
   ofExpiry('slow-probe-taken-for-outage', 'replica/leases/expiry.js', 'this.#leaseClock.onApplied();', ''),
   ofWatches('short-event-waits-for-history', 'api/etcd/watch.js', 'lightShare = 1 / 16', 'lightShare = 0'),
   ofWatches('watch-keeps-its-turn', 'api/etcd/watch-turns.js', 'this.#served.add(watch);', ''),
-  ofOwners('session-open-to-all-users', 'state/sessions/owner.js', 'client === owner', 'true'),
+  ofOwners('session-open-to-all-users', 'state/auth/owner.js', 'client === owner', 'true'),
   ofOwners('oldest-of-any-user-evicted', 'state/sessions/shares.js', 'this.#shares.size === 1', 'true'),
 ];

@@ -196,7 +196,7 @@ export const operationMutants: readonly Mutant[] = [
     rule: 'usage: only the role root sees other users',
     engine,
     detectedBy: 'cli/usage.real',
-    edits: [{ file: 'api/usage/traffic-count.js', find: '(query.user ?? user) === user', replace: 'true' }],
+    edits: [{ file: 'api/traffic/traffic-count.js', find: '(query.user ?? user) === user', replace: 'true' }],
   },
   {
     name: 'du-skips-other-groups',

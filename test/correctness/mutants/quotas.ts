@@ -52,7 +52,7 @@ export const quotaMutants: readonly Mutant[] = [
   simulated(
     'quota-checks-one-put',
     'the puts of a transaction count together',
-    'quotas/check',
+    'parts/quota-check',
     'growths.get(quota) ??',
     '',
   ),
@@ -87,7 +87,7 @@ export const quotaMutants: readonly Mutant[] = [
   tested(
     'replaced-key-freed-twice',
     'a key that is deleted and put frees its bytes once',
-    'quotas/check',
+    'parts/quota-check',
     '|| puts.has(key)',
     '',
   ),

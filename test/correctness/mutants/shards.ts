@@ -58,12 +58,12 @@ export const shardMutants: readonly Mutant[] = [
     '',
   ]),
   directed('owner-before-barrier', 'S4: a read checks ownership after its barrier', [
-    'api/shards/route',
+    'api/call/route',
     'if (!holdings.every(isReadable)) return divert(attempt, refusalFor(sharding, task.ranges, true));',
     '',
   ]),
   directed('read-below-moved-history', 'S8: a read fails below the history that has moved with its keys', [
-    'api/shards/route',
+    'api/call/route',
     "view.oldestRevision = highest(holdings, 'oldest');",
     '',
   ]),
@@ -71,7 +71,7 @@ export const shardMutants: readonly Mutant[] = [
     'get-without-owner',
     'S4: a read checks ownership',
     ['state/parts/keys', 'sharding && !servesKey(', 'false && !servesKey('],
-    ['api/shards/route', "request.key !== ''", 'false'],
+    ['api/call/route', "request.key !== ''", 'false'],
   ),
   simulated('writes-while-frozen', 'S4: a frozen range takes no write', [
     'state/shards/holdings',
@@ -219,7 +219,7 @@ export const shardMutants: readonly Mutant[] = [
     'local.revision',
   ]),
   simulated('compaction-stays-at-root', 'S3: each group repeats the last Compact', [
-    'api/shards/query-executor',
+    'api/query-executor',
     'compacted > (local.sharding?.compacted ?? 0)',
     'false',
   ]),
@@ -306,7 +306,7 @@ export const shardMutants: readonly Mutant[] = [
     'modRevision <= lastKept()',
   ]),
   ofReads('key-does-not-cover-folder', 'S18: the revision of a key covers the keys below it', [
-    'api/shards/placement',
+    'api/call/placement',
     '`${key}/`',
     '`${key}\\0`',
   ]),

@@ -306,7 +306,7 @@ export const stateFileMutants: readonly Mutant[] = [
     rule: 'R22: a snapshot of keys outside the page cache is read in short steps',
     engine,
     detectedBy: 'replica/state-file/cold-reads',
-    edits: [{ file: 'state/snapshot/packing.js', find: 'isCold?.() === true', replace: 'false' }],
+    edits: [{ file: 'state/chunks/packing.js', find: 'isCold?.() === true', replace: 'false' }],
   },
   {
     name: 'cold-list-in-long-slices',

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { encodeCommand } from '../../../src/state/codec/command.js';
+import { encodeCommand } from '../../../src/state/parts/command.js';
 import type { OmnipaxosEngine } from '../../../src/replica/engine/omnipaxos-engine.js';
 import { compareBallots, formatBallot, type Ballot } from '../../../src/replicated-log/ballot.js';
 import { majorityOf } from '../../../src/replicated-log/ids.js';

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { Cancellation } from '../../../src/runtime/cancellation.js';
-import { encodeCommand } from '../../../src/state/codec/command.js';
+import { encodeCommand } from '../../../src/state/parts/command.js';
 import { putCommand, session } from '../../support/commands.js';
 import { SimulatedCluster } from '../../support/simulated-cluster.js';
 

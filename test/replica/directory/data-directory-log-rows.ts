@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { DirectoryMismatch } from '../../../src/replica/directory/identity.js';
-import { pinRecord } from '../../../src/replica/membership/peer-records.js';
+import { pinRecord } from '../../../src/replica/directory/peer-records.js';
 import { incarnation, replicaId } from '../../../src/replicated-log/ids.js';
 import { sectorBytes, type SimulatedDisk } from '../../../src/sim/disk/disk.js';
 import { readChecksummedFile, writeChecksummedFile } from '../../../src/storage/checksummed-file.js';

@@ -4,7 +4,7 @@ import type { RecoveredPaxos } from '../../../src/engines/paxos/recovery.js';
 import { defaultSessionParameters } from '../../../src/state/limits.js';
 import type { Engine, EngineFactory } from '../../../src/replica/engine/engine.js';
 import type { Hello } from '../../../src/replica/membership/handshake.js';
-import { MembershipStore } from '../../../src/replica/membership/membership-store.js';
+import { MembershipStore } from '../../../src/replica/directory/membership-store.js';
 import { paxosEngine } from '../../../src/replica/engine/paxos-engine.js';
 import { Replica } from '../../../src/replica/replica.js';
 import { incarnation, replicaId } from '../../../src/replicated-log/ids.js';

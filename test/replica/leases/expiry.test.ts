@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { initialAuth } from '../../../src/state/auth/auth.js';
-import { isHeld } from '../../../src/state/import/changeover.js';
-import { encodeCommand } from '../../../src/state/codec/command.js';
+import { isHeld } from '../../../src/state/messages/changeover.js';
+import { encodeCommand } from '../../../src/state/parts/command.js';
 import { defaultSessionParameters } from '../../../src/state/limits.js';
 import type { Command, LeaseCommand } from '../../../src/state/operation.js';
 import { KeyValueStateMachine } from '../../../src/state/machine.js';

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { encodeCommand } from '../../../src/state/codec/command.js';
+import { encodeCommand } from '../../../src/state/parts/command.js';
 import { defaultSessionParameters } from '../../../src/state/limits.js';
 import { KeyValueStateMachine } from '../../../src/state/machine.js';
 import { MembershipChanges } from '../../../src/replica/membership/changes.js';

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import * as fc from 'fast-check';
-import { PeerRecords, pinRecord, recordedPeers } from '../../../src/replica/membership/peer-records.js';
+import { PeerRecords, pinRecord, recordedPeers } from '../../../src/replica/directory/peer-records.js';
 import type { Header } from '../../../src/replicated-log/header.js';
 import { incarnation, replicaId } from '../../../src/replicated-log/ids.js';
 import { PeerRegistry, type RecordedPeers } from '../../../src/replicated-log/peer-registry.js';

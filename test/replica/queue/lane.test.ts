@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import type { Origin } from '../../../src/replica/requests/origin.js';
+import type { Origin } from '../../../src/replica/queue/origin.js';
 import { turnCost } from '../../../src/replica/queue/fair-order.js';
 import { Lane, type LaneOptions } from '../../../src/replica/queue/lane.js';
 import { MemoryShares } from '../../../src/replica/queue/memory-shares.js';

@@ -7,7 +7,7 @@ import { ProposalQueue, submit, type Proposal } from '../../../src/replicated-lo
 import { Cancellation } from '../../../src/runtime/cancellation.js';
 import { seededRandom } from '../../../src/runtime/random.js';
 import { initialAuth } from '../../../src/state/auth/auth.js';
-import { decodeCommand, encodeCommand } from '../../../src/state/codec/command.js';
+import { decodeCommand, encodeCommand } from '../../../src/state/parts/command.js';
 import {
   encodeWrite,
   type EncodedStoreOperation,

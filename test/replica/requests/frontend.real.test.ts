@@ -7,7 +7,7 @@ import { LogError } from '../../../src/replicated-log/errors.js';
 import { CallError } from '../../../src/rpc/call-error.js';
 import { seededRandom } from '../../../src/runtime/random.js';
 import { initialAdministration } from '../../../src/state/administration.js';
-import { decodeCommand } from '../../../src/state/codec/command.js';
+import { decodeCommand } from '../../../src/state/parts/command.js';
 import { defaultRequestLimits, defaultSessionParameters } from '../../../src/state/limits.js';
 import {
   clientId,

@@ -1,6 +1,6 @@
 import { setMaxListeners } from 'node:events';
 import { expect } from 'chai';
-import { decodeCommand } from '../../../src/state/codec/command.js';
+import { decodeCommand } from '../../../src/state/parts/command.js';
 import { encodeWrite } from '../../../src/state/codec/encoded-write.js';
 import { defaultSessionParameters } from '../../../src/state/limits.js';
 import { clientId, type Result } from '../../../src/state/operation.js';

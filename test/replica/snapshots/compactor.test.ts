@@ -1,8 +1,9 @@
 import { expect } from 'chai';
-import { encodeCommand } from '../../../src/state/codec/command.js';
+import { encodeCommand } from '../../../src/state/parts/command.js';
 import { defaultSessionParameters } from '../../../src/state/limits.js';
 import { KeyValueStateMachine } from '../../../src/state/machine.js';
-import { LogCompactor, type CompactorStorage } from '../../../src/replica/snapshots/compactor.js';
+import type { CompactorStorage } from '../../../src/replica/directory/membership-store.js';
+import { LogCompactor } from '../../../src/replica/snapshots/compactor.js';
 import type { StateKeeper } from '../../../src/replica/state-file/keeper.js';
 import type { LogStatus } from '../../../src/replicated-log/replicated-log.js';
 import { silentLogger } from '../../../src/runtime/logger.js';

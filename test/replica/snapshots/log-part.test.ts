@@ -6,7 +6,7 @@ import { encodeBatch } from '../../../src/replicated-log/wire.js';
 import { silentLogger } from '../../../src/runtime/logger.js';
 import { seededRandom } from '../../../src/runtime/random.js';
 import { SimulatedDisk } from '../../../src/sim/disk/disk.js';
-import { encodeCommand } from '../../../src/state/codec/command.js';
+import { encodeCommand } from '../../../src/state/parts/command.js';
 import { BacklogFiles } from '../../../src/storage/backlog-files.js';
 import { emptyState } from '../../state/driven-state.js';
 import { batchOf } from '../../support/log-on-peer.js';

@@ -9,7 +9,7 @@ import { replicaId } from '../../../src/replicated-log/ids.js';
 import { seededRandom } from '../../../src/runtime/random.js';
 import { SimulatedDisk } from '../../../src/sim/disk/disk.js';
 import { KeySet } from '../../../src/state/auth/key-set.js';
-import { encodeCommand } from '../../../src/state/codec/command.js';
+import { encodeCommand } from '../../../src/state/parts/command.js';
 import { withPrefix } from '../../../src/state/mvcc/key-range.js';
 import { ReadView } from '../../../src/state/reads/read-view.js';
 import { MemoryBudget } from '../../../src/state/reads/request-memory.js';

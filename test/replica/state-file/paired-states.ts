@@ -8,7 +8,7 @@ import type { Clock } from '../../../src/runtime/clock.js';
 import { silentLogger } from '../../../src/runtime/logger.js';
 import { rowsOf } from '../../../src/runtime/table.js';
 import { SliceBudget } from '../../../src/runtime/time-slices.js';
-import { encodeCommand } from '../../../src/state/codec/command.js';
+import { encodeCommand } from '../../../src/state/parts/command.js';
 import { defaultSessionParameters } from '../../../src/state/limits.js';
 import { KeyValueStateMachine } from '../../../src/state/machine.js';
 import { shortValueBytes } from '../../../src/state/mvcc/chunk.js';

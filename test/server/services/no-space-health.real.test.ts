@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import type { ServiceBackend } from '../../../src/replica/requests/service-backend.js';
+import type { ServiceBackend } from '../../../src/replica/service-backend.js';
 import { Server } from '../../../src/rpc/server.js';
 import { serveWebPages } from '../../../src/server/services/web-pages.js';
 import { etcdMembers } from '../../support/etcd-members.js';

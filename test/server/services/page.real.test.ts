@@ -6,7 +6,7 @@ import { json } from 'node:stream/consumers';
 import { Clerk } from '../../../src/client/clerk.js';
 import type { Frame, StoreQuery, StoreView } from '../../../src/page/protocol.js';
 import { StoreCalls } from '../../../src/page/store-calls.js';
-import type { ServiceBackend } from '../../../src/replica/requests/service-backend.js';
+import type { ServiceBackend } from '../../../src/replica/service-backend.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../../system/processes/temporary-directory.js';
 import { startLocalCluster, type LocalCluster } from '../../support/local-cluster.js';
 import { writeUsers } from '../../support/page-users.js';

@@ -5,7 +5,7 @@ import type { IncomingMessage } from 'node:http';
 import { connect, type ClientHttp2Session, type IncomingHttpHeaders } from 'node:http2';
 import { request as requestHttp1 } from 'node:https';
 import { text } from 'node:stream/consumers';
-import type { ServiceBackend } from '../../../src/replica/requests/service-backend.js';
+import type { ServiceBackend } from '../../../src/replica/service-backend.js';
 import { formatAddress } from '../../../src/rpc/address.js';
 import { Server } from '../../../src/rpc/server.js';
 import { silentLogger } from '../../../src/runtime/logger.js';

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { Clerk } from '../../../src/client/clerk.js';
-import type { ServiceBackend } from '../../../src/replica/requests/service-backend.js';
+import type { ServiceBackend } from '../../../src/replica/service-backend.js';
 import { formatAddress } from '../../../src/rpc/address.js';
 import { Server } from '../../../src/rpc/server.js';
 import { serveWebPages } from '../../../src/server/services/web-pages.js';

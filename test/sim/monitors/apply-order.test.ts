@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { ApplyOrder } from '../../../src/sim/monitors/apply-order.js';
-import { encodeCommand } from '../../../src/state/codec/command.js';
+import { encodeCommand } from '../../../src/state/parts/command.js';
 import { clientId, type Result, type WriteOperation } from '../../../src/state/operation.js';
 import { putCommand, session } from '../../support/commands.js';
 

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import * as fc from 'fast-check';
 import { digestOf } from '../../../src/state/digest/digest.js';
 import { Hasher, HashSum, type Hash64 } from '../../../src/runtime/hash.js';
-import { appendText, hashText, sliceEnd } from '../../../src/state/texts/hashed-text.js';
+import { appendText, hashText, sliceEnd } from '../../../src/runtime/hashed-text.js';
 import { RecentRequests } from '../../../src/state/sessions/recent-requests.js';
 import { defaultSessionParameters, valueLimitBytes } from '../../../src/state/limits.js';
 import { stateVersionOf } from '../../../src/state/versions.js';

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { encodeCommand } from '../../../src/state/codec/command.js';
+import { encodeCommand } from '../../../src/state/parts/command.js';
 import { defaultSessionParameters } from '../../../src/state/limits.js';
 import type { KeyValueStateMachine } from '../../../src/state/machine.js';
 import type { StoreOperation } from '../../../src/state/mvcc/operation.js';

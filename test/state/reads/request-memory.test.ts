@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { NoRoom } from '../../../src/api/shards/copy-memory.js';
+import { NoRoom } from '../../../src/api/call/copy-memory.js';
 import { realClock } from '../../../src/nodejs/clock.js';
 import { Cancellation } from '../../../src/runtime/cancellation.js';
 import { MemoryBudget, MemoryTaken, RequestMemory } from '../../../src/state/reads/request-memory.js';

@@ -3,7 +3,7 @@ import * as fc from 'fast-check';
 import { seededRandom } from '../../../src/runtime/random.js';
 import { rowsOf } from '../../../src/runtime/table.js';
 import { SimulatedDisk } from '../../../src/sim/disk/disk.js';
-import { encodeCommand } from '../../../src/state/codec/command.js';
+import { encodeCommand } from '../../../src/state/parts/command.js';
 import { withBatchSession } from '../../../src/state/codec/encoded-write.js';
 import { encodeIssuer } from '../../../src/state/codec/issuer.js';
 import {

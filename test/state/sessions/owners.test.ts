@@ -1,14 +1,14 @@
 import { expect } from 'chai';
 import { seededRandom } from '../../../src/runtime/random.js';
-import { encodeCommand } from '../../../src/state/codec/command.js';
+import { encodeCommand } from '../../../src/state/parts/command.js';
 import { encodeWrite, encodeWriteCommand, withBatchSession } from '../../../src/state/codec/encoded-write.js';
 import { encodeIssuer } from '../../../src/state/codec/issuer.js';
 import type { KeyValueStateMachine } from '../../../src/state/machine.js';
 import { clientId, type Command, type Result } from '../../../src/state/operation.js';
-import { ownerNamed } from '../../../src/api/access/owner.js';
-import { noOwner, type Owner } from '../../../src/state/sessions/owner.js';
+import { ownerNamed } from '../../../src/api/call/owner.js';
+import { noOwner, type Owner } from '../../../src/state/auth/owner.js';
 import { RecentRequests } from '../../../src/state/sessions/recent-requests.js';
-import { noIdentity } from '../../../src/state/writes/write-identity.js';
+import { noIdentity } from '../../../src/state/sessions/session-entry.js';
 import { named, session, writeCommand } from '../../support/commands.js';
 import { applyNext, chunksOf, digestHex, install, smallMachine } from '../../support/key-value-states.js';
 import { seed } from '../../support/run-settings.js';

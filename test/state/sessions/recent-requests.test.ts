@@ -4,7 +4,7 @@ import { defaultSessionParameters, valueLimitBytes } from '../../../src/state/li
 import { KeyValueStateMachine } from '../../../src/state/machine.js';
 import type { Command } from '../../../src/state/operation.js';
 import { RecentRequests } from '../../../src/state/sessions/recent-requests.js';
-import { identityOf } from '../../../src/state/writes/write-identity.js';
+import { identityOf } from '../../../src/state/sessions/session-entry.js';
 import { settledHeapBytes } from '../../correctness/scenarios/heap.js';
 import { deleteCommand, named, session, writeCommand } from '../../support/commands.js';
 import { applyEach, applyNext, chunksOf, digestHex, install } from '../../support/key-value-states.js';

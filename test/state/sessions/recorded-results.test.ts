@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { createHash } from 'node:crypto';
 import { SliceBudget, defaultSliceLimits } from '../../../src/runtime/time-slices.js';
-import { encodeCommand } from '../../../src/state/codec/command.js';
+import { encodeCommand } from '../../../src/state/parts/command.js';
 import { defaultSessionParameters } from '../../../src/state/limits.js';
 import { KeyValueStateMachine } from '../../../src/state/machine.js';
 import { compareKeys } from '../../../src/state/mvcc/key-range.js';

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { defaultSessionParameters, type SessionParameters } from '../../../src/state/limits.js';
 import type { Session, WriteResult } from '../../../src/state/operation.js';
 import { Sessions } from '../../../src/state/sessions/sessions.js';
-import { identityOf } from '../../../src/state/writes/write-identity.js';
+import { identityOf } from '../../../src/state/sessions/session-entry.js';
 import { session } from '../../support/commands.js';
 
 const put: WriteResult = { kind: 'put' };

@@ -5,7 +5,7 @@ import type { StoreOperation } from '../../../src/state/mvcc/operation.js';
 import { hashBytes } from '../../../src/state/mvcc/version.js';
 import { entryBytes, usedBytes } from '../../../src/state/quotas/quota.js';
 import { applyLeaseStep, fenceOf } from '../../../src/state/shards/leases.js';
-import type { Span } from '../../../src/state/shards/spans.js';
+import type { Span } from '../../../src/state/mvcc/spans.js';
 import { named, putCommand } from '../../support/commands.js';
 import {
   copyAll,

@@ -5,7 +5,7 @@ import { seededRandom } from '../../../src/runtime/random.js';
 import { onlyGroup } from '../../../src/state/shards/commands.js';
 import { changeMap } from '../../../src/state/shards/map-changes.js';
 import { mapAt, mapOf, withNextMap } from '../../../src/state/shards/map-versions.js';
-import { prefixSpan } from '../../../src/state/shards/spans.js';
+import { prefixSpan } from '../../../src/state/mvcc/spans.js';
 import { keyOfOtherUnit, unitOf } from '../../../src/state/shards/units.js';
 import { groupNamed } from './two-groups.js';
 

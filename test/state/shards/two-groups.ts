@@ -7,7 +7,7 @@ import {
   type ShardCommand,
 } from '../../../gen/synod/shard/v1/state.js';
 import { mapCommand } from '../../../src/replica/shards/local-group.js';
-import { encodeCommand } from '../../../src/state/codec/command.js';
+import { encodeCommand } from '../../../src/state/parts/command.js';
 import { defaultSessionParameters } from '../../../src/state/limits.js';
 import type { Command, Result } from '../../../src/state/operation.js';
 import { mapOf } from '../../../src/state/shards/map-versions.js';

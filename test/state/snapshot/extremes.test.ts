@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { encodeCommand } from '../../../src/state/codec/command.js';
+import { encodeCommand } from '../../../src/state/parts/command.js';
 import {
   defaultSessionParameters,
   highestRequestLimits,
@@ -7,7 +7,7 @@ import {
 } from '../../../src/state/limits.js';
 import { stateVersionOf, stateVersions } from '../../../src/state/versions.js';
 import type { Command, Session } from '../../../src/state/operation.js';
-import { chunkLimitBytes } from '../../../src/state/snapshot/format.js';
+import { chunkLimitBytes } from '../../../src/state/chunks/format.js';
 import { decodeChunk, encodeChunk } from '../../../src/state/snapshot/wire.js';
 import { KeyValueStateMachine } from '../../../src/state/machine.js';
 import type { TransactionOperation } from '../../../src/state/mvcc/transaction.js';

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { incarnation, replicaId } from '../../../src/replicated-log/ids.js';
 import { foundedBy } from '../../../src/replicated-log/membership.js';
 import { Hasher } from '../../../src/runtime/hash.js';
-import { emptyText, hashText } from '../../../src/state/texts/hashed-text.js';
+import { emptyText, hashText } from '../../../src/runtime/hashed-text.js';
 import {
   defaultSessionParameters,
   keyLimitBytes,
@@ -19,7 +19,7 @@ import {
   type SnapshotHeader,
   type ChunkContent,
   type SessionFragment,
-} from '../../../src/state/snapshot/format.js';
+} from '../../../src/state/chunks/format.js';
 import { decodeChunk, encodeChunk } from '../../../src/state/snapshot/wire.js';
 import { snapshotChecksum } from '../../../src/state/snapshot/writer.js';
 import { stateVersions } from '../../../src/state/versions.js';

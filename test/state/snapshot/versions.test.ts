@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import * as fc from 'fast-check';
-import type { VersionFragment, VersionsContent } from '../../../src/state/snapshot/format.js';
+import type { VersionFragment, VersionsContent } from '../../../src/state/chunks/format.js';
 import { decodeVersions, encodeVersions } from '../../../src/state/snapshot/versions.js';
 import { decodeGenerically, encodeGenerically } from '../../../src/state/snapshot/wire.js';
 import { hashBytes } from '../../../src/state/mvcc/version.js';

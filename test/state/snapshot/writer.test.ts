@@ -1,10 +1,10 @@
 import { expect } from 'chai';
 import * as fc from 'fast-check';
-import { encodeCommand } from '../../../src/state/codec/command.js';
+import { encodeCommand } from '../../../src/state/parts/command.js';
 import { defaultSessionParameters, valueLimitBytes } from '../../../src/state/limits.js';
 import { stateVersions } from '../../../src/state/versions.js';
 import { clientId, type Command } from '../../../src/state/operation.js';
-import { chunkLimitBytes, InvalidSnapshot } from '../../../src/state/snapshot/format.js';
+import { chunkLimitBytes, InvalidSnapshot } from '../../../src/state/chunks/format.js';
 import { KeyValueStateMachine } from '../../../src/state/machine.js';
 import { replicaId } from '../../../src/replicated-log/ids.js';
 import { logsWithDuplicates, session, writeCommand } from '../../support/commands.js';

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { encodeCommand } from '../../../src/state/codec/command.js';
+import { encodeCommand } from '../../../src/state/parts/command.js';
 import { named, session, writeCommand } from '../../support/commands.js';
 import { applyEach, applyNext, digestHex, smallMachine } from '../../support/key-value-states.js';
 

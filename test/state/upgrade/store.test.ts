@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { hashText } from '../../../src/state/texts/hashed-text.js';
+import { hashText } from '../../../src/runtime/hashed-text.js';
 import { valueLimitBytes } from '../../../src/state/limits.js';
 import { Store } from '../../../src/state/upgrade/store.js';
 import { chainedHash } from '../../support/reference-fnv.js';

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { seededRandom } from '../../../src/runtime/random.js';
 import { SimulatedDisk } from '../../../src/sim/disk/disk.js';
-import { allKeys } from '../../../src/state/shards/spans.js';
+import { allKeys } from '../../../src/state/mvcc/spans.js';
 import { folderOf } from '../../../src/state/usage/prefixes.js';
 import { addSpace, firstCursor, spaceSums, type SpaceCursor } from '../../../src/state/usage/space.js';
 import { instantClock, PairedStates } from '../../replica/state-file/paired-states.js';

@@ -3,7 +3,7 @@ import type { Random } from '../../../src/runtime/random.js';
 import { defaultRequestLimits, keyLimitBytes, valueLimitBytes } from '../../../src/state/limits.js';
 import { shortValueBytes } from '../../../src/state/mvcc/chunk.js';
 import { entryBytes } from '../../../src/state/quotas/quota.js';
-import { chunkLimitBytes } from '../../../src/state/snapshot/format.js';
+import { chunkLimitBytes } from '../../../src/state/chunks/format.js';
 import {
   around,
   deferredDeletionKeys,

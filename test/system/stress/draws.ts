@@ -10,8 +10,8 @@ import {
   valueLimitBytes,
 } from '../../../src/state/limits.js';
 import { shortValueBytes } from '../../../src/state/mvcc/chunk.js';
-import { borderLimitBytes } from '../../../src/state/shards/spans.js';
-import { chunkLimitBytes } from '../../../src/state/snapshot/format.js';
+import { borderLimitBytes } from '../../../src/state/mvcc/spans.js';
+import { chunkLimitBytes } from '../../../src/state/chunks/format.js';
 
 export const mebibyte = 2 ** 20;
 export const heapBytes = 256 * mebibyte;

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { encodeCommand } from '../../../../../src/state/codec/command.js';
+import { encodeCommand } from '../../../../../src/state/parts/command.js';
 import type { EngineName, RecoveredEngine } from '../../../../../src/replica/engine/engine.js';
 import type { ReplicaId, Slot } from '../../../../../src/replicated-log/ids.js';
 import { encodeBatch } from '../../../../../src/replicated-log/wire.js';

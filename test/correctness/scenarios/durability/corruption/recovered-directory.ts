@@ -4,7 +4,7 @@ import { openDataDirectory } from '../../../../../src/replica/directory/data-dir
 import type { ExpectedIdentity } from '../../../../../src/replica/directory/identity.js';
 import { recoverReplica, type RecoveredReplica } from '../../../../../src/replica/directory/recovery.js';
 import type { Engine, EngineFactory, RecoveredEngine } from '../../../../../src/replica/engine/engine.js';
-import { recordedPeers } from '../../../../../src/replica/membership/peer-records.js';
+import { recordedPeers } from '../../../../../src/replica/directory/peer-records.js';
 import type { RecordedPeers } from '../../../../../src/replicated-log/peer-registry.js';
 import { silentLogger } from '../../../../../src/runtime/logger.js';
 import { seededRandom } from '../../../../../src/runtime/random.js';

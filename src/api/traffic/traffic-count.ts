@@ -1,6 +1,6 @@
 import { fromBinaryString } from '../../runtime/bytes.js';
 import { haveCommonKeys } from '../../state/quotas/table.js';
-import { includes, type Span } from '../../state/shards/spans.js';
+import { includes, type Span } from '../../state/mvcc/spans.js';
 import { folderOf, Sums, type Grouping } from '../../state/usage/prefixes.js';
 import { HeldBackSums } from './held-back.js';
 

@@ -1,5 +1,5 @@
 import type { Steps } from '../../runtime/time-slices.js';
-import { sliceEnd } from '../texts/hashed-text.js';
+import { sliceEnd } from '../../runtime/hashed-text.js';
 import { chunkLimitBytes } from './format.js';
 
 /** Limit of the fragments in a chunk, which has a few bytes of its own. */

@@ -1,5 +1,5 @@
-import type { EncodedWrite } from './codec/encoded-write.js';
-import type { ClientId, Operation, Result } from './operation.js';
+import type { EncodedWrite } from './encoded-write.js';
+import type { ClientId, Operation, Result } from '../operation.js';
 
 /** A message of the client in the Pipeline RPC. */
 export interface OperationFrame<Content = Operation> {

@@ -4,14 +4,14 @@
  * No request runs before that.
  */
 
-import type { ReplicatedLog } from '../replicated-log/replicated-log.js';
-import type { CancelSignal } from '../runtime/cancellation.js';
-import { isProvisional } from '../state/administration.js';
-import { encodeCommand } from '../state/codec/command.js';
-import type { KeyValueStateMachine } from '../state/machine.js';
-import { clockProblem, revisionAt } from './clock-revision.js';
-import type { ReplicaSettings } from './replica-options.js';
-import { outsideCluster } from './requests/call-errors.js';
+import type { ReplicatedLog } from '../../replicated-log/replicated-log.js';
+import type { CancelSignal } from '../../runtime/cancellation.js';
+import { isProvisional } from '../../state/administration.js';
+import { encodeCommand } from '../../state/parts/command.js';
+import type { KeyValueStateMachine } from '../../state/machine.js';
+import { clockProblem, revisionAt } from '../clock-revision.js';
+import type { ReplicaSettings } from '../replica-options.js';
+import { outsideCluster } from './call-errors.js';
 
 const retryMs = 20;
 

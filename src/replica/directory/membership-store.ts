@@ -1,10 +1,20 @@
 import type { Incarnation, ReplicaId } from '../../replicated-log/ids.js';
 import type { PeerRegistry, RecordedPeers } from '../../replicated-log/peer-registry.js';
 import { memoryJournal, type Journal } from '../../storage/journal.js';
+import type { SnapshotFiles } from '../../storage/snapshots/files.js';
 import type { LogRecord } from '../../storage/wal/record.js';
-import type { DataDirectory } from '../directory/data-directory.js';
-import type { CompactorStorage } from '../snapshots/compactor.js';
+import type { WriteAheadLog } from '../../storage/wal/write-ahead-log.js';
+import type { DataDirectory } from './data-directory.js';
 import { PeerRecords, pinRecord, recordedPeers } from './peer-records.js';
+
+export interface CompactorStorage {
+  readonly log: WriteAheadLog;
+  readonly snapshots: SnapshotFiles;
+  /** Size of the values in the recovered log. */
+  readonly recoveredBytes: number;
+  /** Records to append again before segments are deleted (R5); undefined if no segment may be deleted yet. */
+  readonly liveRecords: () => readonly LogRecord[] | undefined;
+}
 
 /** The journal of the engine: the directory's log, or one in memory. */
 export const engineJournal = (directory: DataDirectory | undefined): Journal<LogRecord> =>

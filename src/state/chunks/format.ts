@@ -3,12 +3,13 @@ import type { StoreCounters, StoreRevisions, StoreView } from '../mvcc/store.js'
 import type { HashedBytes, Version } from '../mvcc/version.js';
 import type { Slot } from '../../replicated-log/ids.js';
 import type { Membership } from '../../replicated-log/membership.js';
-import type { Hash64 } from '../../runtime/hash.js';
 import type { Steps } from '../../runtime/time-slices.js';
-import type { HashedText } from '../texts/hashed-text.js';
+import type { RequestFragment } from '../sessions/recent-requests.js';
+import type { ReplyFragment } from '../sessions/session-entry.js';
+import type { HashedText } from '../../runtime/hashed-text.js';
 import type { SessionParameters } from '../limits.js';
-import type { ClientId, WriteResult } from '../operation.js';
-import type { Owner } from '../sessions/owner.js';
+import type { ClientId } from '../operation.js';
+import type { Owner } from '../auth/owner.js';
 import type { KeptView } from '../sessions/kept-requests.js';
 import type { ClusterLimits } from '../quotas/quota.js';
 
@@ -39,13 +40,6 @@ export interface SnapshotHeader {
 
 export type StoreHeader = StoreRevisions & Pick<LeasesView, 'lastRenewal'>;
 
-/** A recorded reply, or part of one whose text does not fit into a chunk. */
-export interface ReplyFragment {
-  readonly sequence: number;
-  readonly result: WriteResult;
-  readonly writeHash: Hash64 | undefined;
-}
-
 /** A session, or part of one whose replies do not fit into a chunk. */
 export interface SessionFragment {
   readonly id: ClientId;
@@ -53,15 +47,6 @@ export interface SessionFragment {
   readonly usedAt: number;
   readonly replies: readonly ReplyFragment[];
   readonly owner?: Owner;
-}
-
-/** A request, or part of one whose reply does not fit into a chunk. */
-export interface RequestFragment {
-  readonly id: string;
-  readonly key?: string | undefined;
-  readonly isImported?: boolean | undefined;
-  readonly owner?: Owner;
-  readonly reply: ReplyFragment;
 }
 
 /** An entry, or part of one whose value does not fit into a chunk. */

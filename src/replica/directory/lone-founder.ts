@@ -5,7 +5,7 @@
 import type { ReplicaId } from '../../replicated-log/ids.js';
 import type { PeerRegistry } from '../../replicated-log/peer-registry.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
-import { DirectoryMismatch, recordFounding } from '../directory/identity.js';
+import { DirectoryMismatch, recordFounding } from './identity.js';
 import type { ReplicaSettings } from '../replica-options.js';
 
 const disputed = (witness: string): DirectoryMismatch =>

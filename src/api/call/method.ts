@@ -1,7 +1,7 @@
-import type { SendReply, Streamed, StreamHandler } from '../rpc/handlers.js';
-import type { Call } from './call/call.js';
-import type { EncodeStreamed, Reply, StreamContext, Traits } from './call/context.js';
-import type { Task, TaskRunner } from './call/task.js';
+import type { SendReply, Streamed, StreamHandler } from '../../rpc/handlers.js';
+import type { Call } from './call.js';
+import type { EncodeStreamed, Reply, StreamContext, Traits } from './context.js';
+import type { Task, TaskRunner } from './task.js';
 
 export type DuplexCall = Call & StreamContext;
 

@@ -1,23 +1,23 @@
-import { Report, SpanResponse, Spans, UsagePart, type Level } from '../../../gen/synod/group/v1/group.js';
-import type { ServiceBackend } from '../../replica/requests/service-backend.js';
-import { Coordinator } from '../../replica/shards/coordinator.js';
-import { LoadMeter } from '../../replica/shards/load-meter.js';
-import { Cancellation } from '../../runtime/cancellation.js';
-import type { LeaseId } from '../../state/mvcc/version.js';
-import { shareOf } from '../../state/shards/leases.js';
-import { mapOf } from '../../state/shards/map-versions.js';
-import { Planner } from '../../state/shards/planner.js';
-import { internalCall } from '../call/call.js';
-import { toEtcdError } from '../etcd/errors.js';
-import type { EtcdServices } from '../etcd/methods.js';
-import { quotaReportOf } from '../quotas/status.js';
-import { searchOwnTrail } from '../trail/members.js';
-import { spaceOfGroup } from '../usage/space.js';
-import { trafficOfReplica } from '../usage/traffic.js';
-import { notSent } from './group-stream.js';
-import { needsLeader, noResponse, type ExecuteQuery, type GroupQueries } from './queries.js';
-import { SpanRequests } from './span-requests.js';
-import { Standing } from './standing.js';
+import { Report, SpanResponse, Spans, UsagePart, type Level } from '../../gen/synod/group/v1/group.js';
+import type { ServiceBackend } from '../replica/service-backend.js';
+import { Coordinator } from '../replica/shards/coordinator.js';
+import { LoadMeter } from '../replica/shards/load-meter.js';
+import { Cancellation } from '../runtime/cancellation.js';
+import type { LeaseId } from '../state/mvcc/version.js';
+import { shareOf } from '../state/shards/leases.js';
+import { mapOf } from '../state/shards/map-versions.js';
+import { Planner } from '../state/shards/planner.js';
+import { internalCall } from './call/call.js';
+import { toEtcdError } from './etcd/errors.js';
+import type { EtcdServices } from './etcd/methods.js';
+import { quotaReportOf } from './quotas/status.js';
+import { searchOwnTrail } from './trail/members.js';
+import { spaceOfGroup } from './usage/space.js';
+import { trafficOfReplica } from './usage/traffic.js';
+import { notSent } from './shards/group-stream.js';
+import { needsLeader, noResponse, type ExecuteQuery, type GroupQueries } from './shards/queries.js';
+import { SpanRequests } from './shards/span-requests.js';
+import { Standing } from './shards/standing.js';
 
 /** Starts the measuring and balancing of a replica, and returns what executes the queries that it receives. */
 export function queryExecutor(

@@ -4,8 +4,8 @@ import { CallError } from '../../rpc/call-error.js';
 import { shortened } from '../../runtime/printable.js';
 import { StoreRefused } from '../../state/reads/read-view.js';
 import type { TrailEvent } from '../../trail/trail.js';
-import type { Call } from '../call/call.js';
-import { callerOf } from '../call/caller.js';
+import type { Call } from './call.js';
+import { callerOf } from './caller.js';
 
 type NotedCall = Pick<Call, 'access' | 'connection' | 'metadata'> &
   Partial<Pick<Call, 'user' | 'isPassedOn' | 'caller'>> & { readonly method: { readonly path: string } };

@@ -1,9 +1,9 @@
 import { Command as CommandMessage } from '../../../gen/synod/kv/v1/command.js';
 import type { Command } from '../operation.js';
-import { ruleOf, commandFromWire } from '../parts/all.js';
-import { encodeWrite, encodeWriteCommand } from './encoded-write.js';
-import { encodeKind, encodeStoreOperation, storeOperationFromWire } from './store-wire.js';
-import { sessionFromWire } from './wire.js';
+import { ruleOf, commandFromWire } from './all.js';
+import { encodeWrite, encodeWriteCommand } from '../codec/encoded-write.js';
+import { encodeKind, encodeStoreOperation, storeOperationFromWire } from '../codec/store-wire.js';
+import { sessionFromWire } from '../codec/wire.js';
 
 const named = <Write extends object>(write: Write, { requestId }: { readonly requestId?: string }): Write =>
   requestId === undefined ? write : { ...write, requestId };

@@ -8,13 +8,13 @@ import type { ReadView } from '../../state/reads/read-view.js';
 import { highest, holdingsIn, isReadable, isWritable } from '../../state/shards/holdings.js';
 import { rootGroup } from '../../state/shards/map.js';
 import { footprintOf } from '../../state/shards/ownership.js';
-import { partsIn } from '../../state/shards/spans.js';
-import type { Call, CalledReplica } from '../call/call.js';
-import type { Reply } from '../call/context.js';
-import { whenPermitted } from '../call/permissions.js';
-import { noRanges, onlyKeyOf, type Attempt, type ReadTask, type Task, type TaskStep } from '../call/task.js';
-import type { Handler, Method } from '../method.js';
-import { hideQuotaUse } from '../quotas/refusal.js';
+import { partsIn } from '../../state/mvcc/spans.js';
+import type { Call, CalledReplica } from './call.js';
+import type { Reply } from './context.js';
+import { whenPermitted } from './permissions.js';
+import { noRanges, onlyKeyOf, type Attempt, type ReadTask, type Task, type TaskStep } from './task.js';
+import type { Handler, Method } from './method.js';
+import { hideQuotaUse } from './quota-refusal.js';
 import { checkOneUnit, Elsewhere, NotHere, refusalFor, SessionElsewhere, spanBelow } from './placement.js';
 
 /**

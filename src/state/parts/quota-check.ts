@@ -14,9 +14,9 @@ import type { VersionedStore } from '../mvcc/store.js';
 import type { Taken } from '../mvcc/transaction.js';
 import { liveBytesOf, valueBytesOf, type Version } from '../mvcc/version.js';
 import type { WriteResult } from '../operation.js';
-import { endless } from '../shards/spans.js';
-import type { QuotaMeter } from './meter.js';
-import { describePrefix, quotaOf, type Quota, type QuotaTable } from './table.js';
+import { endless } from '../mvcc/spans.js';
+import type { QuotaMeter } from '../quotas/meter.js';
+import { describePrefix, quotaOf, type Quota, type QuotaTable } from '../quotas/table.js';
 
 interface Growth {
   keys: number;

@@ -8,7 +8,7 @@
 
 import { ampleMemory } from '../../runtime/memory-plan.js';
 import type { Sliced } from '../../runtime/time-slices.js';
-import type { KeySet } from '../auth/key-set.js';
+import type { KeySet } from './key-set.js';
 import { oneKey } from '../mvcc/key-range.js';
 import { withLongSteps } from '../mvcc/leased-keys.js';
 import { latest, type VersionedStore } from '../mvcc/store.js';

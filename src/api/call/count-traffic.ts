@@ -3,11 +3,11 @@
 import { CallError } from '../../rpc/call-error.js';
 import { keyOf } from '../../state/codec/encoded-write.js';
 import { toBinaryString } from '../../runtime/bytes.js';
-import { quotasNamedIn } from '../../state/quotas/check.js';
+import { quotasNamedIn } from '../../state/parts/quota-check.js';
 import { footprintOf } from '../../state/shards/ownership.js';
-import { hostOf } from '../call/caller.js';
-import type { Attempt, Task, TaskStep } from '../call/task.js';
-import type { RateSums } from './traffic-count.js';
+import { hostOf } from './caller.js';
+import type { Attempt, Task, TaskStep } from './task.js';
+import type { RateSums } from '../traffic/traffic-count.js';
 
 /** Returns undefined for a task without keys. */
 function requestOf(

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
-import { noOwner, replicasOwner, type Owner } from '../../state/sessions/owner.js';
-import type { Call } from '../call/call.js';
+import { noOwner, replicasOwner, type Owner } from '../../state/auth/owner.js';
+import type { Call } from './call.js';
 
 const hashBytes = 6;
 

@@ -4,7 +4,7 @@ import type { KeyRange } from '../../state/mvcc/key-range.js';
 import { highest, isReadable, ownerOf, placesOf } from '../../state/shards/holdings.js';
 import { mapOf } from '../../state/shards/map-versions.js';
 import { rootGroup } from '../../state/shards/map.js';
-import { partsIn, prefixSpan, quotedKey, spanOf, type Span } from '../../state/shards/spans.js';
+import { partsIn, prefixSpan, quotedKey, spanOf, type Span } from '../../state/mvcc/spans.js';
 import { keyOfOtherUnit } from '../../state/shards/units.js';
 
 /** A request was not executed, because this group does not serve it now. The owner is this group itself while the keys are frozen. */

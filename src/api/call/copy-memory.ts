@@ -8,7 +8,7 @@ import type { Clock } from '../../runtime/clock.js';
 import type { MemoryPlan } from '../../runtime/memory-plan.js';
 import { ReadExpired } from '../../runtime/table.js';
 import { WaitingPool, type PoolHolder } from '../../runtime/waiting-pool.js';
-import { GroupUnavailable } from '../call/errors.js';
+import { GroupUnavailable } from './errors.js';
 
 /** The server counts this much for each response that waits for its client, so a shorter one needs no share. */
 export const shortResponseBytes = 16 * 1024;

@@ -1,7 +1,7 @@
 import { countBefore } from '../../runtime/binary-search.js';
 import { fromBinaryString } from '../../runtime/bytes.js';
 import { shortened } from '../../runtime/printable.js';
-import { endOf, unlimited, withPrefix, type KeyRange } from '../mvcc/key-range.js';
+import { endOf, unlimited, withPrefix, type KeyRange } from './key-range.js';
 
 /** The keys from `start` to `end`, without `end`. A partition is a sorted list of spans that covers all keys. */
 export interface Span {

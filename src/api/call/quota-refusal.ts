@@ -1,7 +1,7 @@
 import { CallError } from '../../rpc/call-error.js';
 import { everyKey, withPrefix } from '../../state/mvcc/key-range.js';
-import { isPrefixQuotaMessage, quotasNamedIn, withoutUse } from '../../state/quotas/check.js';
-import type { Attempt } from '../call/task.js';
+import { isPrefixQuotaMessage, quotasNamedIn, withoutUse } from '../../state/parts/quota-check.js';
+import type { Attempt } from './task.js';
 
 /** Removes the use from the refusal by a quota, unless the client may read the whole prefix. Returns any other error as it is. */
 export function hideQuotaUse<Response>({ user, tasks }: Attempt<Response>, error: unknown): unknown {

@@ -1,4 +1,4 @@
-import { emptyHash, Hasher, type Hash64 } from '../../runtime/hash.js';
+import { emptyHash, Hasher, type Hash64 } from './hash.js';
 
 /**
  * A text with its length and hash state, so that the cost of an append depends only on the suffix. `first` and `second`

@@ -6,13 +6,13 @@
  * A replica that has only a CA for its clients sets a weaker mark, which that CA satisfies too.
  */
 
-import type { ServiceBackend } from '../../replica/requests/service-backend.js';
+import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import type { Clock } from '../../runtime/clock.js';
 import type { Logger } from '../../runtime/logger.js';
 import { isClosed } from '../../state/administration.js';
 import { noArguments } from '../../state/auth/changes.js';
-import { missingProtection, type ProtectionGaps } from '../../state/auth/protection.js';
+import { missingProtection, type ProtectionGaps } from '../../state/protection.js';
 import { rootGroup } from '../../state/shards/map.js';
 import { barrier, internalCall } from '../call/call.js';
 import { taskRunner } from '../call/pipeline.js';

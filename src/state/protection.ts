@@ -1,6 +1,6 @@
-// The marks by which a cluster demands a protection that is only a flag of each process; see api/access/protection.ts.
+// The marks by which a cluster demands a protection that is only a flag of each process; see api/admin/protection.ts.
 
-import { missingAccessFile, needsAccessFile, type Administration } from '../administration.js';
+import { missingAccessFile, needsAccessFile, type Administration } from './administration.js';
 
 /** What one replica was started without. */
 export interface ProtectionGaps {
