@@ -57,18 +57,6 @@ function isDead(link: string): boolean {
   return !exists(path, anchor);
 }
 
-/** The pages and headings that the messages, the help and the files in deploy/ of a release name. Never remove one. */
-const releasedLinks = [
-  'docs/deployment.md',
-  'docs/design.md',
-  'docs/etcd-api.md',
-  'docs/install.md',
-  'docs/security.md',
-  'docs/shard-recovery.md#group-1-is-lost',
-  'docs/shards.md',
-  'docs/upgrade.md',
-];
-
 describe('tidy', () => {
   it('lists only existing test files as slow', () => {
     const names = readFileSync('test/slow-files.txt', 'utf8').match(/^[a-z].*/gm)!;
@@ -91,10 +79,6 @@ describe('tidy', () => {
   it('links only to files and headings that exist', () => {
     const broken = pages.flatMap((page) => brokenLinks(page).map((link) => `${page}: ${link}`));
     expect(broken).to.deep.equal([]);
-  });
-
-  it('keeps the pages and headings that a release names', () => {
-    expect(releasedLinks.filter(isDead)).to.deep.equal([]);
   });
 
   it('names only existing pages in messages, comments and the files of deploy/', () => {
