@@ -1,7 +1,6 @@
 import { expect } from 'chai';
 import { once } from 'node:events';
 import { mkdir, mkdtemp, readdir, readFile, rm, stat, symlink } from 'node:fs/promises';
-import { Server, type ListenOptions } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { DirectoryInUse, lockDirectory, lockLocally } from '../../src/nodejs/directory-lock.js';
@@ -152,82 +151,58 @@ describe('lockDirectory', () => {
   });
 
   if (process.platform === 'linux') {
-    const libuvs = { 'this libuv': () => () => undefined, 'libuv 1.48 to 1.50': refusePaddedNames };
-    for (const [libuv, imitate] of Object.entries(libuvs)) {
-      describe(`with ${libuv}`, () => {
-        let restore: () => void;
-        beforeEach(() => {
-          restore = imitate();
-        });
-        afterEach(() => restore());
+    describe('on Linux', () => {
+      /** The name that every release holds. */
+      async function nameOf(prefix: string): Promise<string> {
+        const { dev, ino } = await stat(directory, { bigint: true });
+        return `${prefix}-${dev}-${ino}`;
+      }
 
-        /** The name that every release holds. */
-        async function nameOf(prefix: string): Promise<string> {
-          const { dev, ino } = await stat(directory, { bigint: true });
-          return `${prefix}-${dev}-${ino}`;
-        }
+      /** The kernel prints each zero byte of an address as `@`. */
+      const isBound = async (name: string): Promise<boolean> =>
+        (await readFile('/proc/net/unix', 'utf8')).includes(` ${`@${name}`.padEnd(108, '@')}\n`);
 
-        /** The kernel prints each zero byte of an address as `@`. */
-        const isBound = async (name: string): Promise<boolean> =>
-          (await readFile('/proc/net/unix', 'utf8')).includes(` ${`@${name}`.padEnd(108, '@')}\n`);
-
-        it('holds the address of earlier releases until the release of the lock', async () => {
-          const lock = await lockDirectory(directory);
-          expect(await isBound(await nameOf('synod'))).to.equal(true);
-          await lock.release();
-          expect(await isBound(await nameOf('synod'))).to.equal(false);
-        });
-
-        it('is excluded by a process that holds only that address', async () => {
-          const holder = start();
-          expect(await firstLine(holder)).to.equal('locked\n');
-          await rm(join(directory, 'lock'), { recursive: true });
-          await rejection(lockDirectory(directory), DirectoryInUse);
-          await killHard(holder);
-          await (await lockDirectory(directory)).release();
-        });
-
-        it('excludes a process that sees only that address', async () => {
-          const lock = await lockDirectory(directory);
-          await rm(join(directory, 'lock'), { recursive: true });
-          expect(await firstLine(start())).to.match(/^in use:/);
-          await lock.release();
-        });
-
-        it('does not pass the address on to a child process', async () => {
-          const other = join(directory, 'other');
-          await mkdir(other);
-          const lock = await lockDirectory(directory);
-          expect(await firstLine(holders.start(other, 'hold'))).to.equal('locked\n');
-          await lock.release();
-          expect(await isBound(await nameOf('synod'))).to.equal(false);
-        });
-
-        it('locks locally for one purpose, and tolerates a second release', async () => {
-          const first = await lockLocally(directory, 'certs');
-          await first?.release();
-          const second = await lockLocally(directory, 'certs');
-          await first?.release();
-          expect(await isBound(await nameOf('synod-certs'))).to.equal(true);
-          await rejection(lockLocally(directory, 'certs'), DirectoryInUse);
-          await second?.release();
-        });
+      it('holds the address of earlier releases until the release of the lock', async () => {
+        const lock = await lockDirectory(directory);
+        expect(await isBound(await nameOf('synod'))).to.equal(true);
+        await lock.release();
+        expect(await isBound(await nameOf('synod'))).to.equal(false);
       });
-    }
+
+      it('is excluded by a process that holds only that address', async () => {
+        const holder = start();
+        expect(await firstLine(holder)).to.equal('locked\n');
+        await rm(join(directory, 'lock'), { recursive: true });
+        await rejection(lockDirectory(directory), DirectoryInUse);
+        await killHard(holder);
+        await (await lockDirectory(directory)).release();
+      });
+
+      it('excludes a process that sees only that address', async () => {
+        const lock = await lockDirectory(directory);
+        await rm(join(directory, 'lock'), { recursive: true });
+        expect(await firstLine(start())).to.match(/^in use:/);
+        await lock.release();
+      });
+
+      it('does not pass the address on to a child process', async () => {
+        const other = join(directory, 'other');
+        await mkdir(other);
+        const lock = await lockDirectory(directory);
+        expect(await firstLine(holders.start(other, 'hold'))).to.equal('locked\n');
+        await lock.release();
+        expect(await isBound(await nameOf('synod'))).to.equal(false);
+      });
+
+      it('locks locally for one purpose, and tolerates a second release', async () => {
+        const first = await lockLocally(directory, 'certs');
+        await first?.release();
+        const second = await lockLocally(directory, 'certs');
+        await first?.release();
+        expect(await isBound(await nameOf('synod-certs'))).to.equal(true);
+        await rejection(lockLocally(directory, 'certs'), DirectoryInUse);
+        await second?.release();
+      });
+    });
   }
 });
-
-/** Makes `listen` fail as it does with libuv 1.48 to 1.50. Returns a function that undoes this. */
-function refusePaddedNames(): () => void {
-  const listen = Reflect.get(Server.prototype, 'listen');
-  Server.prototype.listen = function (this: Server, ...args: unknown[]): Server {
-    if (!(args[0] as ListenOptions).path?.includes('\0', 1))
-      return Reflect.apply(listen, this, args) as Server;
-    const error = Object.assign(new Error('listen EINVAL: invalid argument'), { code: 'EINVAL' });
-    process.nextTick(() => this.emit('error', error));
-    return this;
-  };
-  return () => {
-    Server.prototype.listen = listen;
-  };
-}

@@ -4,7 +4,6 @@ import { diskSpace } from '../../src/nodejs/disk-space.js';
 import { nodeDisk } from '../../src/nodejs/disk.js';
 import { isNearlyFull } from '../../src/nodejs/lmdb/file-check.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../system/processes/temporary-directory.js';
-import { onPlatform } from '../support/platform.js';
 import { rejection } from '../support/rejection.js';
 import { withBuiltin } from '../support/replace-builtin.js';
 
@@ -30,22 +29,8 @@ describe('the space of a disk', () => {
     });
   });
 
-  if (process.platform === 'linux') {
-    it('is counted in the unit of the C library if Node.js reports no frsize', async () => {
-      // On a local file system, the two sizes are equal.
-      const { bsize } = await promises.statfs(directory.path);
-      const freeBytes = await withStatfs(virtiofs, () => nodeDisk(directory.path).freeBytes!());
-      expect(freeBytes).to.equal(10 * bsize);
-    });
-  }
-
-  it('is counted in bsize on macOS, where that is the unit', async () => {
-    const space = await onPlatform('darwin', () => withStatfs(virtiofs, () => diskSpace(directory.path)));
-    expect(space.freeBytes).to.equal(10 * virtiofs.bsize);
-  });
-
-  it('is counted in bsize if the C library does not respond', async () => {
-    const space = await withStatfs(virtiofs, () => diskSpace(`${directory.path}/missing`));
+  it('is counted in bsize if Node.js reports no frsize', async () => {
+    const space = await withStatfs(virtiofs, () => diskSpace(directory.path));
     expect(space.freeBytes).to.equal(10 * virtiofs.bsize);
   });
 
