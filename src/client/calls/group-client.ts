@@ -5,6 +5,7 @@ import { Cancellation, type CancelSignal } from '../../runtime/cancellation.js';
 import type { Clock } from '../../runtime/clock.js';
 import { ClientSession, sessionFor, type OpenedSession } from '../../state/sessions/client-session.js';
 import type { ClientId, Operation, Request, Result, Session, WriteOperation } from '../../state/operation.js';
+import { stateVersionOf } from '../../state/versions.js';
 import type {
   EndpointSelector,
   Locate,
@@ -15,7 +16,6 @@ import { ClerkError } from '../errors.js';
 import { withFallback } from '../endpoints/fallback-selector.js';
 import { PrefixSessions, sessionReplaced } from './prefix-sessions.js';
 import { RetryLoop, sessionExpired, type Attempt } from './retry-loop.js';
-import { takesSessions } from './session-check.js';
 import { noDescription, type Bytes, type Description } from '../store/requests.js';
 
 export interface GroupClientOptions {
@@ -160,7 +160,8 @@ export class GroupClient {
     const attempt: Attempt<Description> = async ({ store }, options) =>
       store?.describe({ wantsHistoryId: false }, options) ?? noDescription;
     const description = await this.#runShared(attempt);
-    this.#isUpgraded = description !== sessionExpired && takesSessions(description);
+    this.#isUpgraded =
+      description !== sessionExpired && stateVersionOf(description.stateVersion).hasSessionMetadata;
     this.#checkedMs = this.#options.clock.now();
   }
 

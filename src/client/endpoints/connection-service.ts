@@ -1,4 +1,4 @@
-import { connectivityState, InterceptingCall, type Client, type Interceptor } from '@grpc/grpc-js';
+import { InterceptingCall, type Client, type Interceptor } from '@grpc/grpc-js';
 import { HealthService } from '../../../gen/grpc/health/v1/health.js';
 import { ViewServiceService as viewDefinition } from '../../../gen/synod/view/v1/view.js';
 import { backgroundClock, realClock } from '../../nodejs/clock.js';
@@ -22,7 +22,6 @@ import { pipelineMethod } from '../calls/pipeline-service.js';
 import { MemberFollower } from './member-follower.js';
 import { PrimarySelector } from './primary-selector.js';
 import { RoundRobinSelector } from './round-robin-selector.js';
-import { withSessionCheck } from '../calls/session-check.js';
 import { locateOver } from './shard-service.js';
 import { memberListCall, storeOver, transportOver, watchStreamsOver } from '../store/service.js';
 import { executeOver } from '../calls/unary-service.js';
@@ -166,11 +165,7 @@ function synodServer(
     clock: realClock,
     logsIn: user !== undefined,
   });
-  const onceDisconnected = (listener: () => void): void =>
-    isConnected(channel)
-      ? channel.getChannel().watchConnectivityState(connectivityState.READY, Infinity, listener)
-      : listener();
-  const store = withSessionCheck(storeOver(transport, watches.open), realClock, onceDisconnected);
+  const store = storeOver(transport, watches.open);
   return {
     // A stream has one traceparent, so a sampled operation needs a call of its own.
     execute: (request, options) =>

@@ -35,12 +35,12 @@ interface Identity {
 }
 
 /** Calls share an identification, so one with a short timeout must not end it. */
-export const shortestProbeMs = 1000;
+const shortestProbeMs = 1000;
 
 const lacksService = (error: unknown): boolean =>
   error instanceof CallError && error.code === 'UNIMPLEMENTED' && error.reason === 'UNKNOWN';
 
-export const noResponse = (reason: 'aborted' | 'timed-out'): CallError =>
+const noResponse = (reason: 'aborted' | 'timed-out'): CallError =>
   reason === 'aborted'
     ? notExecuted('cancelled before it was sent')
     : new CallError({ code: 'DEADLINE_EXCEEDED', reason: 'NOT_PROPOSED', message: 'Deadline exceeded' });

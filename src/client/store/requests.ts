@@ -199,7 +199,7 @@ export interface Description {
   readonly group: number;
 }
 
-/** Stands for that of etcd, and of the releases up to 0.5.0. */
+/** Stands for that of etcd. */
 export const noDescription: Description = { stateVersion: 0, historyId: '', group: 0 };
 
 export const hasWrites = (transaction: Transaction): boolean =>

@@ -74,6 +74,7 @@ export function storeOver(
   return {
     describe: (request, options) =>
       describe(request, options).catch((error: unknown) => {
+        // Behind a proxy, etcd can replace Synod without a new connection.
         if (error instanceof CallError && error.code === 'UNIMPLEMENTED') return noDescription;
         throw error;
       }),

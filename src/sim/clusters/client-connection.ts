@@ -7,7 +7,6 @@ import type { ReplicaConnection } from '../../client/endpoints/endpoint-selector
 import { pipelineMethod } from '../../client/calls/pipeline-service.js';
 import { Pipeline } from '../../client/calls/pipeline.js';
 import { RoundRobinSelector } from '../../client/endpoints/round-robin-selector.js';
-import { withSessionCheck } from '../../client/calls/session-check.js';
 import type { OpenGroup } from '../../client/endpoints/shard-routes.js';
 import { locateOver } from '../../client/endpoints/shard-service.js';
 import { storeOver } from '../../client/store/service.js';
@@ -75,7 +74,7 @@ export const clerkConnection = (ends: ClientEnds): ReplicaConnection => pipeline
 export const directConnection = (ends: ClientEnds): ReplicaConnection => ({
   ...pipelineConnection(ends, 'true'),
   locate: locateOver(new ApiTransport(ends)),
-  store: withSessionCheck(storeOver(new ApiTransport(ends)), ends.caller.clock, () => undefined),
+  store: storeOver(new ApiTransport(ends)),
 });
 
 /** The selectors of a clerk for other groups. @param all the replicas of all groups */
