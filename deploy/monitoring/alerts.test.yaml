@@ -154,7 +154,7 @@ tests:
         values: '90x20'
       - series: 'synod_quota_bytes{job="synod"}'
         values: '100x20'
-      - series: 'nodejs_heap_size_used_bytes{job="synod"}'
+      - series: 'nodejs_heap_size_total_bytes{job="synod"}'
         values: '90x20'
       - series: 'nodejs_heap_size_limit_bytes{job="synod"}'
         values: '100x20'

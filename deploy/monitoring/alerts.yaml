@@ -176,8 +176,8 @@ groups:
           summary: 'The group of {{ $labels.instance }} has released a shard that no other group has confirmed.'
           description: Bring back the target that synod shard list names, and group 1.
       - alert: SynodHeapAlmostFull
-        # Whole pages count against the limit, so a process can abort with less than 70% in use. Earlier releases report only the latter.
-        expr: (nodejs_heap_size_total_bytes or nodejs_heap_size_used_bytes) / nodejs_heap_size_limit_bytes{job=~"synod.*"} > 0.75
+        # Whole pages count against the limit, so a process can abort with less than 70% in use.
+        expr: nodejs_heap_size_total_bytes / nodejs_heap_size_limit_bytes{job=~"synod.*"} > 0.75
         for: 10m
         labels: { severity: warning }
         annotations:

@@ -55,11 +55,7 @@ function trialFinding(trial: TrialReport): Finding {
 
 /** Undefined unless a move is unfinished, or has left the cluster closed. */
 export function moveFinding(reports: readonly ReachableStatus[]): Finding | undefined {
-  // A replica of an older release reports only a trial.
-  const informed = reports.filter(({ move }) => move !== null);
-  const [newest] = (informed.length > 0 ? informed : reports).toSorted(
-    (one, other) => (other.applied ?? -1) - (one.applied ?? -1),
-  );
+  const [newest] = reports.toSorted((one, other) => (other.applied ?? -1) - (one.applied ?? -1));
   if (newest === undefined) return undefined;
   const { move, trial } = newest;
   if (move?.phase === 'holding') return holdFinding(move.loss);

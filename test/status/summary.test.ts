@@ -94,11 +94,6 @@ const cases: [name: string, answers: ReachableStatus[], start: string][] = [
     'warning: 3 of 3 replicas are serving. The cluster can tolerate one failure. Replica 1: this group waits',
   ],
   [
-    'a frozen cluster of an older release',
-    cluster({ all: { trouble: 'closed to clients: `synod migrate-back` has frozen it', move: null } }),
-    'warning: 3 of 3 replicas are running, closed to clients. The cluster can tolerate one failure. Replica 1: closed to clients',
-  ],
-  [
     'a replica that is too far behind for reads',
     cluster({
       each: {
@@ -273,11 +268,6 @@ const cases: [name: string, answers: ReachableStatus[], start: string][] = [
     'warning: 2 of 3 replicas are serving. The cluster cannot tolerate another failure. Replica 3 has stopped, because its state differs',
   ],
   [
-    'a trial of an older release',
-    cluster({ all: { trial, trouble: 'closed to clients until `synod migrate` completes', move: null } }),
-    "ok: 3 of 3 replicas are running, closed to clients. The cluster can tolerate one failure. Trial of etcd's data",
-  ],
-  [
     'a trial that cannot compare',
     cluster({ all: { trial: { ...trial, failedComparisons: 1 } } }),
     'warning:',
@@ -351,11 +341,11 @@ describe('the summary of a cluster', () => {
         expect(lagging.detail).to.match(step).and.include('catching up').and.not.include('No action');
       });
 
-    it('believes the newest replica that reports the phase', () => {
+    it('believes the newest replica', () => {
       const detailOf = (each: Shape['each'] & object) =>
         summarize(cluster({ all: { ...inPhase('holding'), applied: 5 }, each })).detail;
       expect(detailOf({ 2: { ...inPhase('none'), applied: 6 } })).to.equal('No action is needed.');
-      expect(detailOf({ 2: { move: null, applied: 6 } })).to.include('--confirm');
+      expect(detailOf({ 2: { ...inPhase('none'), applied: 4 } })).to.include('--confirm');
     });
   });
 

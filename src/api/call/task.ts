@@ -155,7 +155,7 @@ export interface OtherGroups {
       call: Call,
     ): Promise<Response>;
   };
-  /** Returns the state version of the group of a call's session: undefined for this one, and 0 for a release that cannot be asked. */
+  /** Returns the state version of the group of a call's session, or undefined if it is this one. */
   relayedStateVersion(call: Call): Promise<number | undefined>;
   publishCompaction(): Promise<void>;
 }

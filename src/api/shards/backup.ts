@@ -31,19 +31,19 @@ async function* pagesAt(
   hasValues: boolean,
   signal: CancelSignal,
 ): AsyncGenerator<Version[]> {
-  const read = async (place: Place, value = hasValues): Promise<Page> => {
+  const read = async (place: Place): Promise<Page> => {
     const { events, keys, valueBytes } = await queries.askAt(
       place,
       revision,
-      { $case: 'page', value },
+      { $case: 'page', value: hasValues },
       signal,
     );
-    // Earlier releases report no sizes.
-    if (!value && valueBytes.length < events.length) return read(place, true);
+    if (!hasValues && valueBytes.length < events.length)
+      throw new Error(`group ${place.group} has not sent the sizes of its values`);
     const versions = events.flatMap(({ change }) => (change ? versionFromWire(change) : []));
     return {
       versions: versions.map((version, index) =>
-        value ? portableVersion(version) : { ...version, valueBytes: valueBytes[index] },
+        hasValues ? portableVersion(version) : { ...version, valueBytes: valueBytes[index] },
       ),
       next: keys[0] ?? place.end,
     };
@@ -51,7 +51,7 @@ async function* pagesAt(
   for (const { start: first, end } of queries.placesOf(allKeys)) {
     for (let start = first; start < end;) {
       if (signal.aborted) throw notSent('the backup was cancelled');
-      const [page] = await queries.visit([{ start, end }], (place) => read(place), signal);
+      const [page] = await queries.visit([{ start, end }], read, signal);
       start = page?.next ?? endless;
       yield page?.versions ?? [];
     }

@@ -2,7 +2,7 @@ import { RangeRequest } from '../../../gen/etcdserverpb/rpc.js';
 import { GroupCall_Hold as Hold } from '../../../gen/synod/group/v1/group.js';
 import { KVServiceService } from '../../../gen/synod/kv/v1/kv.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
-import { CallError } from '../../rpc/call-error.js';
+import type { CallError } from '../../rpc/call-error.js';
 import { sessionKey } from '../../rpc/metadata.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import { TimeSlices } from '../../runtime/time-slices.js';
@@ -122,13 +122,8 @@ export class LinkedGroups implements OtherGroups {
     const group = otherGroupOfSession(call, this.replica, true);
     if (group === undefined) return undefined;
     const request = { wantsHistoryId: false };
-    try {
-      return (await this.queries.router.relayShort(group, KVServiceService.describe, request, call))
-        .stateVersion;
-    } catch (error) {
-      if (error instanceof CallError && error.reason === 'BAD_REQUEST') return 0;
-      throw error;
-    }
+    const description = await this.queries.router.relayShort(group, KVServiceService.describe, request, call);
+    return description.stateVersion;
   }
 
   closeNamed(task: Task<unknown>, signal: CancelSignal): Promise<void> | undefined {

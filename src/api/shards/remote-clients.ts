@@ -32,8 +32,5 @@ export function remoteClient(stream: object, number: number | undefined): object
   return client;
 }
 
-/** An earlier release names only the user of a client. */
-export function remoteCaller({ caller, client, user = '' }: GroupCall): Caller | undefined {
-  if (caller !== undefined) return sharedCaller(caller.user, caller.address);
-  return client === undefined ? undefined : sharedCaller(user, 'unknown');
-}
+export const remoteCaller = ({ caller }: GroupCall): Caller | undefined =>
+  caller && sharedCaller(caller.user, caller.address);

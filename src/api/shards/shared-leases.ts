@@ -2,7 +2,6 @@ import { LeaseService as service, type LeaseTimeToLiveRequest } from '../../../g
 import { Spans, type SpanRequest } from '../../../gen/synod/group/v1/group.js';
 import type { LeaseStep, Place, ShardCommand } from '../../../gen/synod/shard/v1/state.js';
 import type { LocalGroup } from '../../replica/shards/local-group.js';
-import { CallError } from '../../rpc/call-error.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import type { KeySet } from '../../state/auth/key-set.js';
 import { oneKey } from '../../state/mvcc/key-range.js';
@@ -19,7 +18,7 @@ import { keyRangeOf, spanOf, type Span } from '../../state/mvcc/spans.js';
 import type { Call } from '../call/call.js';
 import { GroupUnavailable } from '../call/errors.js';
 import { unchanged } from '../call/task.js';
-import { keysIn, timeToLiveTags } from '../etcd/lease-keys.js';
+import { keysIn } from '../etcd/lease-keys.js';
 import { isOutage } from './group-stream.js';
 import { NotHere, notHereFor } from '../call/placement.js';
 import type { GroupQueries } from './queries.js';
@@ -79,10 +78,6 @@ export class SharedLeases {
   async keysOf(id: LeaseId, signal: CancelSignal, permitted?: KeySet): Promise<Iterable<string>> {
     const { queries } = this;
     const spans = await this.#spansOf(id, signal);
-    if (spans === undefined) {
-      const response = await this.timeToLiveAtRoot({ ID: BigInt(id), keys: true }, signal);
-      return keysIn([response], timeToLiveTags.keys, 'latin1');
-    }
     const ask = (span: Place): Promise<Buffer> => {
       const value: SpanRequest = {
         span,
@@ -102,20 +97,14 @@ export class SharedLeases {
     return undefined;
   }
 
-  /** Returns undefined if group 1 runs an earlier release, which does not know the request. */
-  async #spansOf(id: LeaseId, signal: CancelSignal): Promise<readonly Span[] | undefined> {
+  async #spansOf(id: LeaseId, signal: CancelSignal): Promise<readonly Span[]> {
     const { queries } = this;
     if (this.local.number === rootGroup) {
       const lease = this.#leases()?.get(id);
       return lease ? shareOf(lease).spans : [];
     }
     const ask = (): Promise<Buffer> => queries.ask(rootGroup, { $case: 'spansOfLease', value: id }, signal);
-    try {
-      return Spans.decode(await queries.router.atRoot(ask, signal)).spans;
-    } catch (error) {
-      if (error instanceof CallError && error.reason === 'BAD_REQUEST') return undefined;
-      throw error;
-    }
+    return Spans.decode(await queries.router.atRoot(ask, signal)).spans;
   }
 
   /** Returns the encoded response of group 1. */

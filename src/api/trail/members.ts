@@ -17,7 +17,7 @@ import { agreedRevision } from '../../trail/revision-at.js';
 import { Page } from '../../trail/search.js';
 import type { GroupQueries, Query } from '../shards/queries.js';
 
-/** Returns undefined if the member does not respond, is of an earlier release, or has no trail. */
+/** Returns undefined if the member does not respond, or has no trail. */
 type Ask = (query: Query) => Promise<Buffer | undefined>;
 
 /** A member that is silent for longer is not asked, because it would delay each search by seconds. */

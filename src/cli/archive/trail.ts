@@ -29,7 +29,7 @@ export interface RecordedChanges {
 /** Bounds the memory for a mass deletion, which is one line. */
 const keysLimit = 100_000;
 
-/** Returns undefined for a release without the service. @throws CommandFailure */
+/** Returns undefined if the server lacks the service, as with `primary-backup`. @throws CommandFailure */
 function responseOf<Response>(response: Response | CallError): Response | undefined {
   if (!(response instanceof CallError)) return response;
   if (response.code === 'UNIMPLEMENTED') return undefined;

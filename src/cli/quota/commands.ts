@@ -4,7 +4,7 @@ import { realClock } from '../../nodejs/clock.js';
 import type { ClientFlags } from '../client.js';
 import { wrongUsage, type ExitCode } from '../errors.js';
 import { joinLines } from '../layout.js';
-import { keyText, pollMs, refused } from '../shards/calls.js';
+import { keyText, pollMs } from '../shards/calls.js';
 import { printResult, type Terminal } from '../terminal.js';
 import { call } from '../usage/call.js';
 import { quotaJson, quotaTable } from './output.js';
@@ -51,9 +51,6 @@ export async function setCommand(text: string, flags: SetFlags, terminal: Termin
   for (let polls = 1; ; polls += 1) {
     const listed = await call(service.list, {}, flags, terminal);
     const quotas = listed.quotas.filter((quota) => quota.prefix.equals(prefix));
-    // An earlier release ignores the field without an error.
-    if (headroomBytes && quotas.some((quota) => quota.headroomBytes === undefined))
-      throw refused('the quota is set, but has no headroom; upgrade all replicas, and run the command again');
     const isCounting = quotas.some(({ uses }) => uses.some((use) => use.isCounting));
     if (!isCounting) return print({ ...listed, quotas }, flags, terminal);
     if (polls === pollsBeforeNote && !flags.json)

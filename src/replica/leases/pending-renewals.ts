@@ -77,7 +77,7 @@ export class PendingRenewals {
       registry.acceptHeader(response.header);
       return response.body;
     } catch {
-      // The peer has failed, or is of a release without this method.
+      // The peer has failed.
       return [];
     }
   }

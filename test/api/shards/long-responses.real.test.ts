@@ -2,7 +2,7 @@ import { InterceptingCall, type Interceptor } from '@grpc/grpc-js';
 import { expect } from 'chai';
 import { KVService } from '../../../gen/etcdserverpb/rpc.js';
 import type { KeyValue } from '../../../gen/mvccpb/kv.js';
-import type { ExchangeRequest, ExchangeResponse } from '../../../gen/synod/group/v1/group.js';
+import type { ExchangeResponse } from '../../../gen/synod/group/v1/group.js';
 import { KVServiceService as texts } from '../../../gen/synod/kv/v1/kv.js';
 import { put, range, remove } from '../etcd/etcd-client.js';
 import { withGroups } from './three-groups.js';
@@ -24,7 +24,6 @@ function expectEntries(actual: readonly Pick<KeyValue, 'key' | 'value'>[], expec
 
 describe('long responses of other groups', () => {
   let receivedBytes = 0;
-  let isEarlierRelease = false;
   const observe: Interceptor = (options, nextCall) =>
     new InterceptingCall(nextCall(options), {
       start: (metadata, _listener, next) =>
@@ -34,41 +33,35 @@ describe('long responses of other groups', () => {
             pass(frame);
           },
         }),
-      sendMessage: (frame: ExchangeRequest, next) => {
-        if (isEarlierRelease) for (const call of frame.calls) call.hold = undefined;
-        next(frame);
-      },
     });
   const options = {
     stateMemoryBytes: 2 ** 20,
     peerInterceptors: (peer: number) => (peer === 0 ? [observe] : []),
   };
 
-  it('reach their clients whole, also from an earlier release', () =>
+  it('reach their clients whole', () =>
     withGroups(async (groups, at) => {
       const client = at(1);
-      for (isEarlierRelease of [true, false]) {
-        for (const { key, value } of entries) await client.put(put(key, value));
-        expectEntries((await client.range(range('t/a/', 't/a0'))).kvs, ofGroupTwo);
-        expectEntries((await client.range(range('t/', 't0', { sortOrder: 2 }))).kvs, entries.toReversed());
-        const body = JSON.stringify({ key: btoa('t/a/'), range_end: btoa('t/a0') });
-        const response = await fetch(`http://${groups.endpoints(1)[0]}/v3/kv/range`, {
-          method: 'POST',
-          body,
-        });
-        const { kvs } = (await response.json()) as { kvs: typeof entries };
-        const decoded = (text: string) => Buffer.from(text, 'base64');
-        expectEntries(
-          kvs.map(({ key, value }) => ({ key: decoded(key), value: decoded(value) })),
-          ofGroupTwo,
-        );
-        const { key, value } = entries[0]!;
-        expect((await groups.call(texts.get, { key })).value === value).to.equal(true);
-        const { previousValue } = await groups.call(texts.putHash, { key, value: '', session: undefined });
-        expect(previousValue === value).to.equal(true);
-        const { prevKvs } = await client.deleteRange({ ...remove('t/a/2', 't/a0'), prevKv: true });
-        expectEntries(prevKvs, ofGroupTwo.slice(1));
-      }
+      for (const { key, value } of entries) await client.put(put(key, value));
+      expectEntries((await client.range(range('t/a/', 't/a0'))).kvs, ofGroupTwo);
+      expectEntries((await client.range(range('t/', 't0', { sortOrder: 2 }))).kvs, entries.toReversed());
+      const body = JSON.stringify({ key: btoa('t/a/'), range_end: btoa('t/a0') });
+      const response = await fetch(`http://${groups.endpoints(1)[0]}/v3/kv/range`, {
+        method: 'POST',
+        body,
+      });
+      const { kvs } = (await response.json()) as { kvs: typeof entries };
+      const decoded = (text: string) => Buffer.from(text, 'base64');
+      expectEntries(
+        kvs.map(({ key, value }) => ({ key: decoded(key), value: decoded(value) })),
+        ofGroupTwo,
+      );
+      const { key, value } = entries[0]!;
+      expect((await groups.call(texts.get, { key })).value === value).to.equal(true);
+      const { previousValue } = await groups.call(texts.putHash, { key, value: '', session: undefined });
+      expect(previousValue === value).to.equal(true);
+      const { prevKvs } = await client.deleteRange({ ...remove('t/a/2', 't/a0'), prevKv: true });
+      expectEntries(prevKvs, ofGroupTwo.slice(1));
     }, options));
 
   it('stay with their owner while a client does not read, and other clients are served', () =>

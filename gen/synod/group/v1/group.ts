@@ -56,7 +56,7 @@ export interface GroupCall {
   isAnonymous?:
     | boolean
     | undefined;
-  /** The receiver holds a response of more than 16 KiB until it is pulled. Without this, and in earlier releases, it sends all of it. */
+  /** The receiver holds a response of more than 16 KiB until it is pulled. Without this, it sends all of it. */
   hold?:
     | GroupCall_Hold
     | undefined;
@@ -238,11 +238,11 @@ export interface SpanRequest {
     /** Asks for the next events of a large revision. */
     { $case: "events"; value: SpanRequest_Events }
     | undefined;
-  /** With a probe. Earlier releases ignore it. */
+  /** With a probe. */
   backup?:
     | RunningBackup
     | undefined;
-  /** With keys_of_lease: one key outside these is enough. Earlier releases ignore it, and return all keys. */
+  /** With keys_of_lease: one key outside these is enough. */
   permitted?: Spans | undefined;
 }
 
@@ -255,7 +255,7 @@ export interface SpanRequest_Changes {
   takesCursor?:
     | boolean
     | undefined;
-  /** Longer events are only announced, by long_revision. Earlier releases ignore it. */
+  /** Longer events are only announced, by long_revision. */
   limitBytes?: number | undefined;
 }
 
