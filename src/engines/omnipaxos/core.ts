@@ -134,7 +134,7 @@ export class OmnipaxosCore {
   /** The ballot of the leader that appends the values of this replica, which may lead itself; undefined if there is none. */
   get submissionBallot(): Ballot | undefined {
     const { phase, leadership } = this;
-    if (phase.kind === 'following') return phase.acceptsSubmissions ? phase.ballot : undefined;
+    if (phase.kind === 'following') return phase.ballot;
     return leadership.kind === 'leading' ? leadership.ballot : undefined;
   }
 

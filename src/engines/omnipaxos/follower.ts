@@ -51,7 +51,6 @@ function sendPromise(
     decidedEnd,
     floor,
     isIntact,
-    hasDroppedReports: true,
   } as const;
   // The leader must fetch truncated entries as a snapshot, which it derives from `floor`.
   const end = first < floor ? first : acceptedEnd;
@@ -81,7 +80,7 @@ export function onAcceptSync(
   from: ReplicaId,
   message: AcceptSync,
 ): Phase {
-  const { ballot, sync, page, last, acceptsSubmissions } = message;
+  const { ballot, sync, page, last } = message;
   if (sync !== phase.sync || page !== phase.pages.length) return phase;
   const pages = [...phase.pages, message];
   if (!last) {
@@ -97,7 +96,7 @@ export function onAcceptSync(
   const acceptedEnd = log.entries.size > 0 ? log.acceptedEnd : message.first + message.values.length;
   step.sendAfterSync(from, { kind: 'accepted', ballot, acceptedEnd });
   step.emit({ kind: 'synchronized' });
-  return { kind: 'following', ballot, sync, counter: 0, acceptsSubmissions };
+  return { kind: 'following', ballot, sync, counter: 0 };
 }
 
 /** Appends the next entries of the leader's log. */
@@ -116,13 +115,7 @@ export function onAcceptDecide(
   }
   log.decide(decidedEnd);
   if (values.length > 0) step.record(log.takeDecided());
-  return {
-    kind: 'following',
-    ballot: phase.ballot,
-    sync,
-    counter,
-    acceptsSubmissions: phase.acceptsSubmissions,
-  };
+  return { kind: 'following', ballot: phase.ballot, sync, counter };
 }
 
 /** Requests a new Prepare after a message of the leader was lost. */

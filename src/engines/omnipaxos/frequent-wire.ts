@@ -4,7 +4,7 @@ import type { Envelope, Header } from '../../replicated-log/header.js';
 import { ballotFromWire, plausible } from '../../replicated-log/wire.js';
 import type { FastCodec } from '../../rpc/peer-duplex.js';
 import { Reader, tagsOf, Writer } from '../../runtime/protobuf.js';
-import type { AcceptDecide, Confirm, Confirmed, HeartbeatRequest, Message } from './messages.js';
+import type { AcceptDecide, Confirm, Confirmed, Heartbeat, HeartbeatRequest, Message } from './messages.js';
 import { submitFromWire } from './wire.js';
 
 const named = (...names: string[]): string[] => names.map((name) => `synod.omnipaxos.v1.${name}`);
@@ -99,7 +99,7 @@ function writeFields(writer: Writer, message: Frequent): Writer {
       writeBallot(writer.number(heartbeatTags.round, message.round), heartbeatTags.ballot, message.ballot);
       writer.number(heartbeatTags.candidate, Number(message.candidate));
       writer.number(heartbeatTags.led, Number(message.led));
-      return writer.number(heartbeatTags.answersProbes, message.answersProbes ? 1 : 0);
+      return writer.number(heartbeatTags.answersProbes, 1);
     case 'heartbeat-request':
       writer.number(probeTags.round, message.round);
       if (message.sent === undefined) return writer;
@@ -197,15 +197,18 @@ function readMessage(reader: Reader, header: Header): Frequent {
         number: reader.number(indexTags.number),
         end: readCount(reader, indexTags.end),
       };
-    case kindTags.heartbeat:
-      return {
+    case kindTags.heartbeat: {
+      const heartbeat: Heartbeat = {
         kind: 'heartbeat',
         round: readCount(reader, heartbeatTags.round),
         ballot: readOptionalBallot(reader, heartbeatTags.ballot),
         candidate: reader.number(heartbeatTags.candidate) !== 0,
         led: reader.number(heartbeatTags.led) !== 0,
-        ...(reader.number(heartbeatTags.answersProbes) !== 0 && { answersProbes: true }),
       };
+      // A field that remains unread would send the message to the generated decoder.
+      reader.number(heartbeatTags.answersProbes);
+      return heartbeat;
+    }
     case kindTags['heartbeat-request']:
       return {
         kind: 'heartbeat-request',

@@ -26,7 +26,7 @@ export class Heartbeats {
   ) {}
 
   respond(from: ReplicaId, request: HeartbeatRequest): void {
-    this.step.send(from, { ...this.election.replyTo(request), answersProbes: true });
+    this.step.send(from, this.election.replyTo(request));
     const sent = this.#lastSentTo(from);
     if (sent && sent.sync === request.sent?.sync && sent.counter === request.sent.counter)
       this.#reported.add(from);

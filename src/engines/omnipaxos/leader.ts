@@ -97,8 +97,7 @@ export function onPromise(
 
 /** Reads need not cover a report that the follower has dropped before it had the entries, as after its disk has filled up (R28). */
 function withdrawReports({ reportedEnds }: Leading, from: ReplicaId, promise: Promised): void {
-  if (promise.hasDroppedReports && promise.isIntact)
-    reportedEnds.set(from, Math.min(reportedEnds.get(from) ?? 0, promise.acceptedEnd));
+  if (promise.isIntact) reportedEnds.set(from, Math.min(reportedEnds.get(from) ?? 0, promise.acceptedEnd));
 }
 
 type PromisedFollower = Extract<Follower, { readonly kind: 'promised' }>;
@@ -230,7 +229,6 @@ function sendPage(context: LeaderContext, phase: Leading, peer: ReplicaId, follo
     values,
     last,
     decidedEnd,
-    acceptsSubmissions: true,
   });
   if (last) {
     const synced = { sync, counter: 0, sentEnd: end, sentDecidedEnd: decidedEnd, sentVotedEnd: 0, timeout };

@@ -25,8 +25,6 @@ export interface Heartbeat {
   readonly candidate: boolean;
   /** Whether the leader that the sender follows responded in its last round. */
   readonly led: boolean;
-  /** Earlier releases do not know probes. */
-  readonly answersProbes?: true;
 }
 
 /** Measures the round trip to a voter. */
@@ -74,7 +72,7 @@ export interface Prepare {
 
 /**
  * Promises to accept nothing under a lower ballot. Carries the state of the sender's log and the entries that the
- * leader lacks.
+ * leader lacks. The sender decides nothing more with the votes that the leader has reported before this `sync` (R28).
  */
 export interface Promised {
   readonly kind: 'promise';
@@ -87,8 +85,6 @@ export interface Promised {
   readonly floor: Slot;
   /** False if damage may have removed entries. Such a log is synchronized but never adopted. */
   readonly isIntact: boolean;
-  /** The sender decides nothing more with the votes that the leader has reported before this `sync` (R28). */
-  readonly hasDroppedReports?: true;
   /** Number of this page, which has the consecutive values from `first` on. */
   readonly page: number;
   readonly first: Slot;
@@ -107,8 +103,6 @@ export interface AcceptSync {
   /** The follower applies all pages at once when the last one arrives. */
   readonly last: boolean;
   readonly decidedEnd: Slot;
-  /** Whether the leader accepts client messages. Earlier versions do not know them. */
-  readonly acceptsSubmissions: boolean;
 }
 
 /** Acknowledges a page of AcceptSync and requests the next. */
@@ -216,7 +210,7 @@ export interface Submitted {
 export interface ReadIndexRequest {
   readonly kind: 'read-index-request';
   readonly number: number;
-  /** The promise of the sender after its reads arrived. Earlier releases omit it. */
+  /** The promise of the sender after its reads arrived. */
   readonly promised?: Ballot | undefined;
 }
 

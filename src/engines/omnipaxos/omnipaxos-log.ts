@@ -23,7 +23,6 @@ import type { Trace } from '../../runtime/events.js';
 import type { SliceLimits } from '../../runtime/time-slices.js';
 import { maxInflightBatches } from './batch-pace.js';
 import type { OmnipaxosPeer } from './peer.js';
-import type { Phase } from './phase.js';
 import { ReadBarrier } from './read-barrier.js';
 import { Submissions } from './submissions.js';
 
@@ -58,9 +57,6 @@ const maxOpenNoOps = 16;
 
 /** No further batch leaves while this much is in flight, because heartbeats wait behind it on the same stream. */
 const maxInflightBytes = 6 * 1024 * 1024;
-
-/** Leaders of earlier versions append only their own commands. */
-const acceptsSubmissions = (phase: Phase): boolean => phase.kind !== 'following' || phase.acceptsSubmissions;
 
 export class OmnipaxosLog<Result> implements ReplicatedLog<Result> {
   readonly #peer: OmnipaxosPeer;
@@ -143,11 +139,6 @@ export class OmnipaxosLog<Result> implements ReplicatedLog<Result> {
   get hasLeader(): boolean {
     const { kind } = this.#peer.core.phase;
     return (kind === 'leading' || kind === 'following') && !this.#isLeaderOverdue;
-  }
-
-  /** Whether the leader is so old that it serves only the clients that call it directly. */
-  get redirectsClients(): boolean {
-    return !acceptsSubmissions(this.#peer.core.phase);
   }
 
   propose(
@@ -275,7 +266,7 @@ export class OmnipaxosLog<Result> implements ReplicatedLog<Result> {
   #readRefusal(): LogFailure | undefined {
     const { core, leadership, registry } = this.#peer;
     const leader = leadership.kind === 'following' ? leadership.leader : undefined;
-    const canSubmit = leader === undefined || (core.isConnected(leader) && acceptsSubmissions(core.phase));
+    const canSubmit = leader === undefined || core.isConnected(leader);
     if (core.hasLeader) this.#onLeaderAlive();
     if (canSubmit && !this.#isLeaderOverdue) return undefined;
     return { kind: 'not-leader', hint: leader && registry.clientAddresses.get(leader) };

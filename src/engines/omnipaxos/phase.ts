@@ -54,8 +54,6 @@ export interface Following {
   readonly sync: number;
   /** Number of the last message received. */
   readonly counter: number;
-  /** Whether the leader accepts client messages. */
-  readonly acceptsSubmissions: boolean;
 }
 
 /** A candidate that collects promises. */

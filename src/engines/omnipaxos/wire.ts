@@ -61,6 +61,7 @@ const probeReplyToWire = ({ number, hearsLeader, report, padding }: ProbeReply):
   padding: bytesToWire(padding ?? new Uint8Array()),
 });
 
+/** Release 0.7.0 reads `answersProbes`, `hasDroppedReports` and `acceptsSubmissions`, so they are sent although they are always true. */
 function kindToWire(message: Message): WireKind {
   switch (message.kind) {
     case 'heartbeat-request':
@@ -68,7 +69,7 @@ function kindToWire(message: Message): WireKind {
     case 'heartbeat':
       return {
         $case: 'heartbeat',
-        value: { answersProbes: false, ...message, ballot: optionalBallotToWire(message.ballot) },
+        value: { ...message, ballot: optionalBallotToWire(message.ballot), answersProbes: true },
       };
     case 'probe':
       return {
@@ -87,11 +88,14 @@ function kindToWire(message: Message): WireKind {
           ...entriesToWire(message),
           ...ballotsToWire(message),
           counted: message.isIntact,
-          hasDroppedReports: message.hasDroppedReports === true,
+          hasDroppedReports: true,
         },
       };
     case 'accept-sync':
-      return { $case: 'acceptSync', value: { ...message, ...entriesToWire(message) } };
+      return {
+        $case: 'acceptSync',
+        value: { ...message, ...entriesToWire(message), acceptsSubmissions: true },
+      };
     case 'page-received':
       return { $case: 'pageReceived', value: { ...message, ballot: ballotToWire(message.ballot) } };
     case 'accept-decide': {
@@ -162,7 +166,6 @@ const promiseFromWire = (message: PromiseMessage): Promised => ({
   ...stateFromWire(message),
   floor: plausible('floor', message.floor),
   isIntact: message.counted,
-  ...(message.hasDroppedReports && { hasDroppedReports: true }),
   page: plausible('page', message.page),
   first: plausible('first slot', message.first),
   values: message.values,
@@ -217,16 +220,9 @@ function kindFromWire({ $case, value }: WireKind, header: Header): Message {
     case 'heartbeatRequest':
       return heartbeatRequestFromWire(value);
     case 'heartbeat': {
-      const { candidate, led, answersProbes } = value;
+      const { candidate, led } = value;
       const ballot = optionalBallotFromWire(value.ballot);
-      return {
-        kind: 'heartbeat',
-        round: plausible('round', value.round),
-        ballot,
-        candidate,
-        led,
-        ...(answersProbes && { answersProbes }),
-      };
+      return { kind: 'heartbeat', round: plausible('round', value.round), ballot, candidate, led };
     }
     case 'probe':
       return { kind: 'probe', number: plausible('number', value.number), ...paddingFromWire(value) };
@@ -238,8 +234,7 @@ function kindFromWire({ $case, value }: WireKind, header: Header): Message {
       return promiseFromWire(value);
     case 'acceptSync': {
       const page = plausible('page', value.page);
-      const { last, acceptsSubmissions } = value;
-      return { kind: 'accept-sync', ...entriesFromWire(value), page, last, acceptsSubmissions };
+      return { kind: 'accept-sync', ...entriesFromWire(value), page, last: value.last };
     }
     case 'pageReceived': {
       const [sync, page] = [plausible('sync', value.sync), plausible('page', value.page)];

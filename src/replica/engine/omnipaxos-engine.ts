@@ -82,9 +82,6 @@ function open(options: EngineOptions<OmnipaxosLink, RecoveredOmnipaxos>): Omnipa
     get isReady() {
       return log.hasLeader;
     },
-    get redirectsClients() {
-      return log.redirectsClients;
-    },
     get leader() {
       return leaderStatus(peer);
     },

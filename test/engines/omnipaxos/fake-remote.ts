@@ -86,6 +86,13 @@ export class FakeRemote {
       case 'heartbeat-request':
         if (answers.heartbeats) this.send({ kind: 'heartbeat', round: message.round, ...this.heartbeat });
         break;
+      case 'probe': {
+        const report = { slow: [], prompt: [], cause: 'network' } as const;
+        const { number } = message;
+        if (answers.heartbeats)
+          this.send({ kind: 'probe-reply', number, hearsLeader: this.heartbeat.led, report });
+        break;
+      }
       case 'prepare':
         if (answers.prepares) this.send(promiseTo(message));
         break;

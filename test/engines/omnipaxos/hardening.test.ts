@@ -297,7 +297,6 @@ describe('a deposed OmniPaxos leader', () => {
         ballot: ballotOf(1, 1),
         candidate: false,
         led: false,
-        answersProbes: true,
       },
     ]);
     leader.round({ 3: {} });

@@ -1,5 +1,4 @@
 import { expect } from 'chai';
-import { replicaId } from '../../../src/replicated-log/ids.js';
 import { decodeBatch, encodeBatch } from '../../../src/replicated-log/wire.js';
 import { batchOf } from '../../support/log-on-peer.js';
 import { ballotOf, textOf, valueOf } from '../../support/paxos-values.js';
@@ -162,16 +161,6 @@ describe('OmnipaxosLog', () => {
     fixture.two.send(acceptSyncOf(ballotOf(5, 2), 2, 10, [], { decidedEnd: 10 }));
     await fixture.afterMs(5 * electionTimeoutMs);
     expect(fixture.two.of('submit')).to.have.length(length);
-  });
-
-  it('redirects clients to a leader that accepts no submissions', async () => {
-    fixture.peer.registry.clientAddresses.set(replicaId(2), 'two:7101');
-    await fixture.follow(1, 1, { acceptsSubmissions: false });
-    expect(fixture.applied).to.deep.equal(['0 command 0']);
-    const [write, read] = [propose('a'), outcome(fixture.log.readBarrier(never()))];
-    await fixture.settle();
-    expect([write(), read()]).to.deep.equal(Array(2).fill('not-leader two:7101'));
-    expect(fixture.log.status().queuedCommands).to.equal(0);
   });
 
   it('holds requests until there is a leader and rejects them after a timeout', async () => {

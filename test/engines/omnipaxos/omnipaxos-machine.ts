@@ -208,7 +208,6 @@ export const acceptSyncOf = (
   values: texts.map(valueOf),
   last: true,
   decidedEnd: 0,
-  acceptsSubmissions: true,
   ...changes,
 });
 

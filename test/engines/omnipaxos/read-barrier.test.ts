@@ -107,7 +107,7 @@ describe('the OmniPaxos read barrier', () => {
     await fixture.settle();
     await confirm(fixture.remotes[1]);
     expect(slots(), 'while the follower can still decide the entry').to.deep.equal([]);
-    two.send(promiseTo(two.of('prepare').at(-1)!, { acceptedEnd: 0, hasDroppedReports: true }));
+    two.send(promiseTo(two.of('prepare').at(-1)!, { acceptedEnd: 0 }));
     await fixture.settle();
     await confirm(fixture.remotes[1]);
     expect(slots()).to.deep.equal([-1]);

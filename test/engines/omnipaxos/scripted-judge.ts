@@ -61,7 +61,7 @@ export class ScriptedJudge {
     peer.isConnected = true;
     peer.lastArrivalMs = 0;
     const heartbeat = { round: 0, ballot: undefined, candidate: true, led: peer.hearsLeader };
-    this.judge.onMessage(id, { kind: 'heartbeat', ...heartbeat, answersProbes: true });
+    this.judge.onMessage(id, { kind: 'heartbeat', ...heartbeat });
   }
 
   disconnect(id: ReplicaId): void {

@@ -57,16 +57,7 @@ const messages: Readonly<Record<Kind, fc.Arbitrary<Message>>> = {
     round: count,
     sent: fc.option(fc.record({ sync: count, counter: count }), { nil: undefined }),
   }),
-  heartbeat: sometimesWith(
-    'answersProbes',
-    fc.constant(true),
-    of('heartbeat', {
-      round: count,
-      ballot: anyBallot,
-      candidate: fc.boolean(),
-      led: fc.boolean(),
-    }),
-  ),
+  heartbeat: of('heartbeat', { round: count, ballot: anyBallot, candidate: fc.boolean(), led: fc.boolean() }),
   probe: sometimesWith('padding', padding, of('probe', { number: count })),
   'probe-reply': sometimesWith(
     'padding',
@@ -78,18 +69,8 @@ const messages: Readonly<Record<Kind, fc.Arbitrary<Message>>> = {
     }),
   ),
   prepare: of('prepare', state),
-  promise: sometimesWith(
-    'hasDroppedReports',
-    fc.constant(true),
-    of('promise', { ...state, ...page, floor: count, isIntact: fc.boolean() }),
-  ),
-  'accept-sync': of('accept-sync', {
-    ...page,
-    ballot,
-    sync: count,
-    decidedEnd: count,
-    acceptsSubmissions: fc.boolean(),
-  }),
+  promise: of('promise', { ...state, ...page, floor: count, isIntact: fc.boolean() }),
+  'accept-sync': of('accept-sync', { ...page, ballot, sync: count, decidedEnd: count }),
   'page-received': of('page-received', { ballot, sync: count, page: count }),
   'accept-decide': sometimesWith(
     'votedEnd',
@@ -168,6 +149,19 @@ describe('the OmniPaxos wire format', () => {
       );
     });
   }
+
+  it('sets the fields without which release 0.7.0 would not probe, submit or withdraw reports', () => {
+    const fields = {
+      heartbeat: 'answersProbes',
+      promise: 'hasDroppedReports',
+      acceptSync: 'acceptsSubmissions',
+    };
+    for (const [kind, field] of Object.entries(fields)) {
+      const sent = samples.filter((sample) => sample.kind?.$case === kind);
+      expect(sent).not.to.be.empty;
+      for (const sample of sent) expect(sample.kind?.value).to.have.property(field, true);
+    }
+  });
 
   it('rejects implausible numbers and names the field', () => {
     const far = limits.highestNumber + 1;

@@ -20,13 +20,6 @@ function intercept(
   };
 }
 
-/** A message as 0.6.0 sends it. */
-function withoutOffer(message: Message): Message {
-  if (message.kind !== 'heartbeat') return message;
-  const { answersProbes: _, ...earlier } = message;
-  return earlier;
-}
-
 describe(`Probes between voters (seed ${seed})`, () => {
   it('end when the cluster is idle and has no delays', async () => {
     const cluster = await healthyCluster(3, seed);
@@ -41,19 +34,6 @@ describe(`Probes between voters (seed ${seed})`, () => {
     });
     await cluster.pass(5000);
     expect([...kinds]).to.have.members(['heartbeat-request', 'heartbeat']);
-  });
-
-  it('are not sent to a member whose heartbeats do not offer them, as in 0.6.0', async () => {
-    const probed = new Set<string>();
-    const cluster = await healthyCluster(3, seed, (starting) =>
-      intercept(starting, (message, from, to) => {
-        if (message.kind === 'probe') probed.add(to);
-        return from === starting.machine(3).host ? withoutOffer(message) : message;
-      }),
-    );
-    throttle(cluster, 3);
-    await new OpenLoopClients(cluster, [1, 2]).measure(3000);
-    expect([...probed]).to.have.members([1, 2].map((id) => cluster.machine(id).host));
   });
 
   it('do not make the leader ask both followers to confirm each read if both are busy', async () => {
@@ -80,22 +60,5 @@ describe(`Probes between voters (seed ${seed})`, () => {
     cluster.crash(3);
     await cluster.pass(1000);
     expect(peer.areMostPrompt([replicaId(2)])).to.equal(false);
-  });
-
-  it('say nothing about a member that has returned as 0.6.0', async () => {
-    const cluster = await healthyCluster(3, seed);
-    const { peer } = cluster.replica(1).engine as OmnipaxosEngine;
-    const recover = throttle(cluster, 3);
-    await new OpenLoopClients(cluster, [1]).measure(1000);
-    expect(peer.areMostPrompt([replicaId(3)])).to.equal(false);
-    recover();
-    await cluster.pass(100);
-    cluster.crash(3);
-    intercept(cluster, (message, from) =>
-      from === cluster.machine(3).host ? withoutOffer(message) : message,
-    );
-    cluster.boot(3);
-    await cluster.pass(5000);
-    expect(peer.areMostPrompt([replicaId(3)])).to.equal(true);
   });
 });

@@ -1,6 +1,5 @@
 import { expect } from 'chai';
 import { serverAddress } from '../../../src/engines/primary-backup/ids.js';
-import type { OmnipaxosEngine } from '../../../src/replica/engine/omnipaxos-engine.js';
 import { abortable } from '../../../src/runtime/abort.js';
 import { InMemoryCluster } from '../../engines/primary-backup/in-memory-cluster.js';
 import { seed } from '../../support/run-settings.js';
@@ -72,17 +71,6 @@ describe(`The readiness of a replica (seed ${seed})`, () => {
     await cluster.run(replica.frontend.propose({ kind: 'import', run: 'trial', number: 1, action }, origin));
     expect(replica.serving).to.equal(true);
     expect(replica.status().trouble).to.include('closed to clients');
-  });
-
-  it('needs no read at a follower that redirects its clients to a leader of the first release', async () => {
-    const cluster = await SimulatedCluster.start({ engine: 'omnipaxos', seed, ...evenDisks });
-    await cluster.pass(2000);
-    const phases = cluster.ids.map((id) => (cluster.replica(id).engine as OmnipaxosEngine).peer.core.phase);
-    const following = phases.filter(({ kind }) => kind === 'following');
-    expect(following).to.have.length(2);
-    for (const phase of following) Object.assign(phase, { acceptsSubmissions: false });
-    await startProbes(cluster);
-    await expectReadyFor(cluster, 10_000);
   });
 
   it('ends at a primary that cannot reach its backup, and costs no write', async () => {

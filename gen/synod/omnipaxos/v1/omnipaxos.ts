@@ -103,7 +103,7 @@ export interface Heartbeat {
    * round.
    */
   led: boolean;
-  /** Whether the sender responds to a Probe. Releases up to 0.6.0 do not. */
+  /** Always true. Release 0.7.0 sends no Probe without it. */
   answersProbes: boolean;
 }
 
@@ -189,8 +189,8 @@ export interface Promise {
   /** Whether this is the last page. */
   last: boolean;
   /**
-   * Whether the sender will not use any voted_end that was sent before the Prepare.
-   * Release 0.6.0 keeps them.
+   * Always true: the sender will not use any voted_end that was sent before the
+   * Prepare. Release 0.7.0 reads it.
    */
   hasDroppedReports: boolean;
 }
@@ -218,10 +218,7 @@ export interface AcceptSync {
   last: boolean;
   /** First slot that is not decided at the leader. */
   decidedEnd: number;
-  /**
-   * Whether the leader understands Submit and ReadIndexRequest. Older versions do
-   * not, and close the stream.
-   */
+  /** Always true. Release 0.7.0 sends no Submit or ReadIndexRequest without it. */
   acceptsSubmissions: boolean;
 }
 
@@ -360,7 +357,7 @@ export interface ReadIndexRequest {
   number: number;
   /**
    * Promise of the sender after its reads arrived. It counts as a Confirmed for this
-   * request alone. Older versions omit it.
+   * request alone.
    */
   promised: Ballot | undefined;
 }

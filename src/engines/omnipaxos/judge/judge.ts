@@ -156,7 +156,9 @@ export class Judge {
 
   #probed(): ReplicaId[] {
     const { voters } = this.options.core.epoch;
-    return voters.includes(this.options.me) ? voters.filter((id) => this.#links.get(id)?.answersProbes) : [];
+    return voters.includes(this.options.me)
+      ? voters.filter((id) => this.#links.get(id)?.hasSentHeartbeat)
+      : [];
   }
 
   #followers(): ReplicaId[] {
@@ -173,17 +175,14 @@ export class Judge {
   }
 
   #onHeartbeat(from: ReplicaId, heartbeat: Heartbeat): void {
-    const answersProbes = heartbeat.answersProbes === true;
-    // No probe would ever correct what was measured before the peer returned as an earlier release.
-    if (!answersProbes) this.#links.delete(from);
     const link = this.#linkTo(from);
     // The usual round trip must be known before the first delay.
-    if (answersProbes && !link.answersProbes) {
+    if (!link.hasSentHeartbeat) {
       this.#probe(from);
       if (from === this.#term.leader && this.#absentTimeouts > 0)
         this.#absentTimeouts += timeouts.reconnection;
     }
-    link.answersProbes = answersProbes;
+    link.hasSentHeartbeat = true;
     link.hearsLeader = heartbeat.led;
   }
 

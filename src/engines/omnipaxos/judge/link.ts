@@ -15,8 +15,8 @@ interface Trial {
 /** What is known about one peer. Probes wait on its stream like any other message, so they suffer what real traffic does. */
 export class Link {
   readonly history = new History();
-  /** Whether its heartbeats on this connection have said so. */
-  answersProbes = false;
+  /** Whether it has sent one on this connection. It gets probes only then. */
+  hasSentHeartbeat = false;
   /** Whether its latest heartbeat or response has said so. */
   hearsLeader = false;
   /** Whether entries have arrived in this period. */
@@ -97,7 +97,7 @@ export class Link {
     if (this.#open[0] !== undefined) this.#endWait(this.#open[0].sentMs);
     this.#open = [];
     this.trial = 'none';
-    this.answersProbes = false;
+    this.hasSentHeartbeat = false;
     this.hearsLeader = false;
   }
 
