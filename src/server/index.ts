@@ -18,12 +18,10 @@ export {
 } from './start-view-service.js';
 export type { PeerStatus, ReplicaStatus, ViewStatus } from '../replica/status.js';
 export { makePaxosPeer, type PaxosPeerOptions, type RunningPaxosPeer } from './paxos-peer.js';
-export type { InstanceStatus } from '../engines/paxos/peer.js';
-export type { PaxosPeer } from './deprecated/paxos-peer.js';
+export type { InstanceStatus, PaxosPeer } from '../engines/paxos/peer.js';
 export { makeOmnipaxosPeer, type OmnipaxosPeerOptions, type RunningOmnipaxosPeer } from './omnipaxos-peer.js';
 export type { Decision, DecisionsOptions } from './omnipaxos-peer.js';
-export type { ProposalOutcome } from '../engines/omnipaxos/peer.js';
-export type { OmnipaxosPeer } from './deprecated/omnipaxos-peer.js';
+export type { OmnipaxosPeer, ProposalOutcome } from '../engines/omnipaxos/peer.js';
 export type { Leadership } from '../engines/omnipaxos/core.js';
 export type { TracingOptions } from './monitoring/monitoring.js';
 export type { TrailOptions } from './trail.js';

@@ -41,7 +41,7 @@ export function plainListeners(config: Protection & { readonly listeners: Listen
 
 /**
  * Decides where a replica listens. Without TLS and access control, the peer address also serves clients unless `listen` names another
- * address for them: the first release had a single address, and its clients keep calling it.
+ * address for them.
  * @param fallback the address for clients if `listen` is absent
  * @throws OptionsError
  */
@@ -66,7 +66,7 @@ export function planListeners(
 }
 
 /**
- * Like `planListeners` for primary/backup, where the single address of the first release is now the one for clients.
+ * Like `planListeners` for primary/backup, where the address that both can share is the one for clients.
  * @throws RangeError if the listeners must be apart, and no peer address belongs to the one for clients
  */
 export function planPrimaryBackupListeners(

@@ -1,3 +1,4 @@
+import { OmnipaxosPeer } from '../engines/omnipaxos/peer.js';
 import { omnipaxosJournal } from '../engines/omnipaxos/records.js';
 import { omnipaxosLink, serveOmnipaxosPeer } from '../engines/omnipaxos/service.js';
 import { realClock } from '../nodejs/clock.js';
@@ -5,7 +6,6 @@ import { realRandom } from '../nodejs/random.js';
 import { omnipaxosEngine } from '../replica/engine/omnipaxos-engine.js';
 import type { Slot } from '../replicated-log/ids.js';
 import { defaultElectionTimeoutMs } from '../bootstrap/defaults.js';
-import { OmnipaxosPeer } from './deprecated/omnipaxos-peer.js';
 import { checkPositive } from '../bootstrap/members.js';
 import { checkNames, standalonePeerNames, type Names } from './option-names.js';
 import {

@@ -1,9 +1,9 @@
+import { PaxosPeer } from '../engines/paxos/peer.js';
 import { paxosJournal } from '../engines/paxos/records.js';
 import { paxosLink, servePaxosPeer } from '../engines/paxos/service.js';
 import { realClock } from '../nodejs/clock.js';
 import { realRandom } from '../nodejs/random.js';
 import { paxosEngine } from '../replica/engine/paxos-engine.js';
-import { PaxosPeer } from './deprecated/paxos-peer.js';
 import { checkNames, standalonePeerNames, type Names } from './option-names.js';
 import {
   startStandalonePeer,

@@ -9,7 +9,7 @@ import { PrimaryBackupServer } from '../replica/primary-backup-server.js';
 import { MemoryPlan } from '../runtime/memory-plan.js';
 import { peerAddressBeside } from './addresses.js';
 import { primaryBackupConfig, type PrimaryBackupConfig } from './config.js';
-import { eitherLink } from './deprecated/single-address.js';
+import { eitherLink } from './either-link.js';
 import { refuseExposure } from './exposure.js';
 import { isProtected, plainListeners } from './listeners.js';
 import { Node } from './node.js';

@@ -4,7 +4,7 @@ import { freePorts } from '../support/free-ports.js';
 import { hangLimitMs } from '../support/run-settings.js';
 import { until } from '../support/until.js';
 
-describe('a primary/backup server with a single address, as in the first release', () => {
+describe('a primary/backup server with a single address', () => {
   const running: { close(): Promise<void> }[] = [];
   afterEach(async () => {
     for (const server of running.splice(0).reverse()) await server.close();
