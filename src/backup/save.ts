@@ -152,7 +152,7 @@ export function saveForEtcd(state: KeyValueStateMachine, output: EtcdOutput): Pr
     throw new SnapshotError('the cluster holds an unfinished migration; nothing was saved');
   const problem = backupProblem(state.administration.sharding, 'etcd');
   if (problem !== undefined) throw new SnapshotError(problem);
-  if (state.versions === undefined) state.beginCluster();
+  state.ensureRevisions();
   return saveAsEtcd(state.snapshot().view, output, realClock);
 }
 

@@ -30,8 +30,8 @@ export interface Rehearsal {
 }
 
 function* keysOf({ versions }: KeyValueStateMachine): Generator<{ key: Buffer; bytes: number }> {
-  const all = versions?.backend.frozen().range({ key: '\0', end: '\0' }, { revision: versions.revision });
-  for (const version of all ?? []) yield { key: fromBinaryString(version.key), bytes: liveBytesOf(version) };
+  const all = versions.backend.frozen().range({ key: '\0', end: '\0' }, { revision: versions.revision });
+  for (const version of all) yield { key: fromBinaryString(version.key), bytes: liveBytesOf(version) };
 }
 
 /** Times the reads of a changeover. Open ranges could make etcd build huge responses, so the converted keys divide them. */
@@ -60,12 +60,12 @@ async function convert(
       throw new RangeError('the data does not fit into memory; raise --max-old-space-size in NODE_OPTIONS');
   };
   await loadDatabase(state, database, onStep).catch((error: unknown) => obstacles.push(errorMessage(error)));
-  const { revision = 0, compactRevision = 0, leases } = state.versions ?? {};
+  const { revision, compactRevision, leases } = state.versions;
   if (compactRevision > (await database.compactRevision()))
     notes.push(`the history before revision ${compactRevision} exceeds its limit, and would be compacted`);
   const { users, roles } = state.administration.auth;
   const figures = {
-    ...{ revision, keys: state.store.size, leases: leases?.size ?? 0, users: users.size, roles: roles.size },
+    ...{ revision, keys: state.store.size, leases: leases.size, users: users.size, roles: roles.size },
     ...{
       snapshotBytes: database.bolt.usedBytes,
       quotaUsedBytes: usedBytes(state.versions),

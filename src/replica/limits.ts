@@ -147,7 +147,7 @@ async function largestPrefixes({ state, settings, closing }: LimitsOptions): Pro
   const [query, endMs] = [{ prefix: '', depth: 0, spans: [allKeys] }, clock.now() + measuringLimitMs];
   let cursor: SpaceCursor | undefined = firstCursor;
   try {
-    while (cursor !== undefined && state.versions && clock.now() < endMs && !closing.aborted)
+    while (cursor !== undefined && clock.now() < endMs && !closing.aborted)
       cursor = await addSpace(sums, state.versions, query, cursor, clock);
   } catch {
     // The state file reports its own failures.

@@ -156,8 +156,7 @@ export class PrimaryBackupServer implements ServiceBackend {
 
   /** The backup receives results instead of commands, so this engine offers KVService alone. */
   view(): ReadView {
-    const source = { versions: undefined, hasShortHistory: true };
-    return new ReadView(source, this.#options.clock, undefined, undefined, this.#waitingResponses);
+    return new ReadView(undefined, this.#options.clock, undefined, undefined, this.#waitingResponses);
   }
 
   readonly membersHash = 0;

@@ -28,7 +28,7 @@ function* endOfPage(reader: VersionReader, range: KeyRange, page: SliceBudget): 
 
 async function proposePage({ settings, state, log, closing }: CountingOptions): Promise<void> {
   const use = state.meter.uncounted;
-  if (use?.cursor === undefined || state.versions === undefined) return;
+  if (use?.cursor === undefined) return;
   const { prefix, cursor } = use;
   const rest = { ...withPrefix(prefix), key: cursor };
   const search = endOfPage(

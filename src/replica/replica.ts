@@ -253,7 +253,7 @@ export class Replica<Opened extends Engine = Engine> {
       quotas: {
         table: () => state.administration.quotas,
         writtenBytes: (prefix) => state.meter.activityOf(prefix).writtenBytes,
-        valueBytes: (key) => readBytes('', state.versions?.get(key), true),
+        valueBytes: (key) => readBytes('', state.versions.get(key), true),
       },
       memoryPlan,
       leader: () => this.engine.leader?.replica,
@@ -262,7 +262,7 @@ export class Replica<Opened extends Engine = Engine> {
       isLeaving: () => this.#membership.isLeaving,
       read: (operation) => state.get(operation),
       prefetch: ({ key }) =>
-        state.versions?.backend.table && state.versions.backend.prefetch(utf8Of(key).text),
+        state.versions.backend.table && state.versions.backend.prefetch(utf8Of(key).text),
       absence: () => this.group.absence,
       clusterId: () => registry.clusterId,
       ...{ log, clock, random: settings.random, closing: this.#closing.signal },
@@ -443,7 +443,7 @@ export class Replica<Opened extends Engine = Engine> {
     return this.#state.loggedIn;
   }
 
-  get versions(): VersionedStore | undefined {
+  get versions(): VersionedStore {
     return this.#state.versions;
   }
 
@@ -488,7 +488,7 @@ export class Replica<Opened extends Engine = Engine> {
   }
 
   localStateToSave(): StateView | undefined {
-    if (!this.snapshotProvider.hasUsableState || this.versions === undefined) return undefined;
+    if (!this.snapshotProvider.hasUsableState) return undefined;
     this.group.checkWhole();
     this.#settings.logger.warn(
       'snapshot-may-be-stale',

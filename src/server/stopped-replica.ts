@@ -42,10 +42,9 @@ export async function hashDirectory(
   try {
     const path = await findState(dataDirectory, 'plain');
     return await withState(path, readOnlyDisk(path), (state) => {
+      state.ensureRevisions();
       const view = new ReadView(state, realClock);
       view.signal = signal;
-      if (!view.isAvailable)
-        throw new SnapshotError(`${path} has no revisions yet; start the replica to upgrade it`);
       requireRevision(revision, view);
       return hashKeys(view, revision);
     });

@@ -47,7 +47,7 @@ import { StateBuilder, type BuiltState, type NewSink } from './snapshot/builder.
 import { createSnapshot, type ViewSnapshot } from './snapshot/writer.js';
 import { State } from './state.js';
 import type { StateStore } from './texts/text-store.js';
-import { latestVersion, type StateVersion } from './versions.js';
+import { firstVersionWithRevisions, latestVersion, type StateVersion } from './versions.js';
 import { applyWrite, recordedResultOf } from './writes/apply.js';
 import { decodeEntry, noIssuer, type Entry } from './writes/entry.js';
 
@@ -92,8 +92,8 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     return this.#state.store;
   }
 
-  /** The versioned store; undefined before state version 4. A snapshot or a new state version can replace it. */
-  get versions(): VersionedStore | undefined {
+  /** A snapshot, an import or a new state version can replace this store. */
+  get versions(): VersionedStore {
     return this.#state.store.versions;
   }
 
@@ -104,7 +104,7 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
 
   /** A short history does not count, because it is cheap to copy. */
   get historyBytes(): number {
-    return this.hasShortHistory ? 0 : (this.versions?.historyBytes ?? 0);
+    return this.hasShortHistory ? 0 : this.versions.historyBytes;
   }
 
   get sessions(): Sessions {
@@ -250,12 +250,10 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     const expected = (this.#applied ?? -1) + 1;
     if (slot !== expected) throw new Error(`cannot apply slot ${slot}; ${expected} is next`);
     const { versions, version } = this;
-    if (versions !== undefined) {
-      versions.backend.defersDeletions = version.defersDeletions;
-      versions.backend.tombstonesLimitBytes = this.#options.tombstonesLimitBytes ?? Infinity;
-      versions.changedBytes = 0;
-      versions.changeObserver = this.#options.slotObserver;
-    }
+    versions.backend.defersDeletions = version.defersDeletions;
+    versions.backend.tombstonesLimitBytes = this.#options.tombstonesLimitBytes ?? Infinity;
+    versions.changedBytes = 0;
+    versions.changeObserver = this.#options.slotObserver;
     this.#options.observer?.onApplyStart(slot);
   }
 
@@ -263,7 +261,7 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     const { observer, onApply, onCheckpoint } = this.#options;
     this.#beforeSlot = undefined;
     this.#applied = slot;
-    this.versions?.backend.sweep();
+    this.versions.backend.sweep();
     this.#options.slotObserver?.onSlotEnd(slot);
     onApply?.(slot, commands, results);
     this.changed.emit();
@@ -321,7 +319,7 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     const { prefixUses, ...administration } = built.administration;
     this.#state.administration = prefixUses ? administration : built.administration;
     this.#state.meter.restore(administration.quotas, store.versions, prefixUses ?? []);
-    if (store.versions) configureStore(store.versions, built.administration.sharding);
+    configureStore(store.versions, built.administration.sharding);
     this.#state.version = version;
     this.#state.membership = version.hasMembership
       ? membership
@@ -333,6 +331,14 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     this.#schedule.reset();
     this.#options.slotObserver?.onInstall(this.#state, through);
     this.changed.emit();
+  }
+
+  /**
+   * For commands that read a backup or a stopped replica: converts the store of state versions 1 to 3, as the upgrade of its cluster
+   * would. The change is not in the log.
+   */
+  ensureRevisions(): void {
+    if (!this.version.hasVersionedStore) setVersion(this.#state, firstVersionWithRevisions);
   }
 
   /**
@@ -349,21 +355,20 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     this.#state.membership = foundersOf(this.#options, nextId);
     const { sharding, layout, changeover, freeze, relays, ...administration } = this.#state.administration;
     if (sharding ?? layout ?? changeover ?? freeze ?? relays) this.#state.administration = administration;
-    if (sharding !== undefined && this.versions !== undefined) {
+    if (sharding !== undefined) {
       configureStore(this.versions, undefined);
       for (const { id, ttlSeconds, share } of this.versions.leases.view().entries())
         if (share) this.versions.leases.renew(id, ttlSeconds);
       // The history of moved keys cannot be read without the record of their moves.
       if (revisionBump === 0 && sharding.map?.hasLanes === true) this.versions.bump(1);
     }
-    if (revisionBump > 0) this.versions?.bump(revisionBump);
-    if (this.versions !== undefined)
-      this.#state.administration = withOrigin(
-        this.#state.administration,
-        this.versions,
-        sharding,
-        this.#clusterId,
-      );
+    if (revisionBump > 0) this.versions.bump(revisionBump);
+    this.#state.administration = withOrigin(
+      this.#state.administration,
+      this.versions,
+      sharding,
+      this.#clusterId,
+    );
     this.#state.limits = inheritedLimits;
   }
 
@@ -383,13 +388,12 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
   /** For a restore. A saved state without an id had no write since its own restore, so its parent counts. The change is not in the log. */
   recordParent(saved: HistoryName): void {
     const parentHistoryId = saved.id || saved.parentId || undefined;
-    if (this.version.hasParentHistory)
-      this.#state.administration = { ...this.administration, parentHistoryId };
+    this.#state.administration = { ...this.administration, parentHistoryId };
   }
 
   /** For a restore whose quotas come from elsewhere than its keys. The change is not in the log. */
   restoreQuotas(quotas: QuotaTable | undefined): void {
-    if (quotas === undefined || !this.version.hasQuotas) return;
+    if (quotas === undefined) return;
     this.#state.administration = { ...this.administration, quotas };
     followQuotas(this.#state);
   }
@@ -402,7 +406,6 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     const { versions, administration } = this;
     const origin = administration.origin && { ...administration.origin, ...source };
     this.#state.administration = { ...administration, origin, sharding };
-    if (versions === undefined) return;
     if (source.vacancy !== undefined) turnIntoCopies(versions);
     configureStore(versions, sharding);
   }

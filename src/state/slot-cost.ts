@@ -53,7 +53,7 @@ export const postponedResultOf = (entry: Entry): Result =>
   actionOf(entry).kind === 'shard' ? { kind: 'sharded', result: { ...noResult, hasMore: true } } : postponed;
 
 interface EstimatedState {
-  readonly versions: VersionedStore | undefined;
+  readonly versions: VersionedStore;
   readonly administration: Administration;
   readonly version: StateVersion;
 }
@@ -64,7 +64,7 @@ export function spendIfShort(
   entries: readonly Entry[],
   budget: SliceBudget,
 ): boolean {
-  if (store === undefined) return true;
+  if (!version.hasVersionedStore) return true;
   const work = new SliceBudget(budget.limits);
   for (const entry of entries) {
     const action = actionOf(entry);

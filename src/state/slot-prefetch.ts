@@ -33,10 +33,10 @@ function loadEntry(entry: Entry, load: Load): void {
  * disk. The further keys of ranges and leases are read in short slices instead.
  */
 export function prefetchSlot(
-  store: VersionedStore | undefined,
+  store: VersionedStore,
   commands: readonly Uint8Array[],
 ): Promise<unknown> | undefined {
-  if (store?.backend.reader.isCold !== true) return undefined;
+  if (!store.backend.reader.isCold) return undefined;
   const loads: Promise<void>[] = [];
   let lastKey: string | undefined;
   const load: Load = (key, needsValue) => {

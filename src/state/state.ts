@@ -57,7 +57,7 @@ export class State {
 
   /** Whether no command has lengthened the history yet; see `usedHistoryLimitBytes`. */
   get hasShortHistory(): boolean {
-    return (this.store.versions?.limits.historyBytes ?? 0) < this.usedHistoryLimitBytes;
+    return this.store.versions.limits.historyBytes < this.usedHistoryLimitBytes;
   }
 
   /** Raises the alarm if the quota is the cause of a refusal. */
@@ -65,7 +65,7 @@ export class State {
     const { limits } = this;
     const { versions } = this.store;
     if (limits === undefined) return true;
-    if (hasAlarm(limits) || (versions?.revision ?? 0) > lastRevision) return false;
+    if (hasAlarm(limits) || versions.revision > lastRevision) return false;
     if (!exceedsQuota(limits, usedBytes(versions) + entries * entryBytes + bytes)) return true;
     this.limits = { ...limits, isFull: true };
     return false;

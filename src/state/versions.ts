@@ -20,6 +20,8 @@ export const stateVersionOf = (number: number): StateVersion =>
 /** New clusters start with this version. */
 export const latestVersion = stateVersionOf(stateVersions.maximum);
 
+export const firstVersionWithRevisions = stateVersionOf(4);
+
 /** `primary-backup` has no command that raises the version, so it keeps this one. */
 export const primaryBackupVersion = stateVersionOf(5);
 

@@ -26,7 +26,7 @@ export const settingsOf = ({
   membership,
   limits,
   version,
-  leaseCount: store.versions?.leases.size ?? 0,
+  leaseCount: store.versions.leases.size,
 });
 
 /** As etcdctl prints ids. */

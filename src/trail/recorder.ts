@@ -36,8 +36,7 @@ export interface Stretch {
   readonly reason: GapReason;
 }
 
-const revisionOf = ({ store }: Readonly<State>): number =>
-  store.versions?.revision ?? initialCounters.revision;
+const revisionOf = ({ store }: Readonly<State>): number => store.versions.revision;
 
 function lastingGapOf({ version, administration }: Readonly<State>): GapReason | undefined {
   if (administration.isImporting) return 'migration';

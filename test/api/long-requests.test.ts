@@ -18,7 +18,7 @@ function replicaWithHeap(heapMebibytes: number) {
   const budget = new MemoryBudget((heapMebibytes * 2 ** 20) / 4, realClock);
   const tasks = taskRunner({
     frontend: { propose: () => Promise.resolve({ kind: 'put' }) } as unknown as Frontend,
-    view: () => new ReadView({ versions: undefined, hasShortHistory: true }, realClock, budget),
+    view: () => new ReadView(undefined, realClock, budget),
     queue: new RequestQueue({ clock: realClock, memoryPlan: new MemoryPlan(heapMebibytes * 2 ** 20) }),
     administration: initialAdministration,
     requestLimits: defaultRequestLimits,

@@ -64,7 +64,7 @@ describe('scheduled backups', () => {
     expect([other, backups.length]).to.deep.equal(['manual.db', 2]);
     for (const name of backups) {
       const { state } = await loadSnapshot({ path: join(directory, name) }, []);
-      expect(state.versions!.get('k')!.value).to.have.lengthOf(1e6);
+      expect(state.versions.get('k')!.value).to.have.lengthOf(1e6);
     }
     await parent.remove();
   });
@@ -102,9 +102,7 @@ describe('scheduled backups', () => {
     await runOn('new');
     const disks = [];
     for (const name of (await listed()).sort())
-      disks.push(
-        (await loadSnapshot({ path: join(directory, name) }, [])).state.versions!.get('disk')!.value,
-      );
+      disks.push((await loadSnapshot({ path: join(directory, name) }, [])).state.versions.get('disk')!.value);
     expect(disks).to.deep.equal(['lost', 'new']);
     await parent.remove();
   });

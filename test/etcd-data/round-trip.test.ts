@@ -29,7 +29,7 @@ function randomState(random: Random, steps: number, valueLimit: number): KeyValu
     else if (step < 100)
       driven.run({
         kind: 'compact',
-        revision: Math.max(0, driven.state.versions!.revision - random.below(3)),
+        revision: Math.max(0, driven.state.versions.revision - random.below(3)),
       });
   }
   return driven.state;
@@ -52,7 +52,7 @@ async function load(file: Buffer): Promise<KeyValueStateMachine> {
 function visible(state: KeyValueStateMachine) {
   const driven = Object.assign(new DrivenState(), { state });
   driven.reload();
-  const store = driven.state.versions!;
+  const store = driven.state.versions;
   const show = (one?: Version) =>
     one && [one.key, one.value, one.createRevision, one.modRevision, one.version, one.lease].join();
   const { revision, compactRevision, keyCount, liveBytes, leases } = store;

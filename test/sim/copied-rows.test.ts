@@ -43,7 +43,7 @@ async function duringCopy(engine: EngineName, alter = (body: TransferChunk) => b
           .filter((name) => name.startsWith('state-')),
       ).to.have.lengthOf(1);
       for (let key = 0; key < 10; key += 1)
-        expect(cluster.replica(3).versions!.get(`large ${key}`)?.value).to.equal('x'.repeat(4000));
+        expect(cluster.replica(3).versions.get(`large ${key}`)?.value).to.equal('x'.repeat(4000));
       expect(cluster.count('servers that stopped themselves')).to.equal(0);
     },
   });
@@ -80,7 +80,7 @@ for (const engine of variantsOfRun(['omnipaxos', 'paxos'] as const)) {
       const cluster = await duringCopy(engine);
       cluster.isolate(3);
       await cluster.write(60, 2000);
-      expect(cluster.replica(cluster.sender).versions!.backend.unstored!.bytes).to.be.below(16_000);
+      expect(cluster.replica(cluster.sender).versions.backend.unstored!.bytes).to.be.below(16_000);
       cluster.heal();
       await cluster.expectCopies(0);
     });

@@ -30,7 +30,7 @@ for (const engine of ['paxos', 'omnipaxos'] as const) {
       const clerk = world.clerk();
       await world.run(clerk.put('key', 'v'.repeat(21_000)));
       const id = world.ids.find((one) => one !== world.proposer)!;
-      await world.until(() => world.replica(id).versions?.backend.reader.stored !== undefined);
+      await world.until(() => world.replica(id).versions.backend.reader.stored !== undefined);
       // The replica goes on recording decisions, but commits no further change.
       void world.replica(id).stateFile!.exclusively(() => new Promise(() => undefined));
       for (let count = 0; count < 30; count += 1) await world.run(clerk.append('key', 'x'));
@@ -38,7 +38,7 @@ for (const engine of ['paxos', 'omnipaxos'] as const) {
       world.crash(id);
       world.boot(id);
       await world.until(() => world.cluster.replicaOn(world.machine(id)) !== undefined);
-      const { revision, backend } = world.replica(id).versions!;
+      const { revision, backend } = world.replica(id).versions;
       expect(revision).to.be.above(25);
       expect(backend.unstored!.bytes).to.be.below(4 * stateMemoryBytes);
       await world.until(() => world.isConverged);

@@ -73,7 +73,7 @@ class World {
   }
 
   get leaseCount() {
-    return this.groups.latest(this.groups.root).versions!.leases.size;
+    return this.groups.latest(this.groups.root).versions.leases.size;
   }
 
   /** Returns the value of a key, and sets it to "0", so that a second execution has the same effect as the first. */

@@ -50,7 +50,7 @@ async function threeGroups(engine: EngineName, seed: number, earlierStateVersion
   const contentOf = (cluster: VotingCluster) => {
     const { store, versions, administration } = groups.latest(cluster).group.options.state;
     const { sharding, auth } = administration;
-    return { keys: [...store.texts()], leases: versions!.leases.size, roles: auth.roles.size, sharding };
+    return { keys: [...store.texts()], leases: versions.leases.size, roles: auth.roles.size, sharding };
   };
   const expectRefusal = async (by: VotingCluster, text: string, acceptsUnknownOrigin = false) => {
     const [content, group] = [contentOf(by), groupOf(map(), 2)!.clusterId];
@@ -96,7 +96,7 @@ async function replacementByUsedCopies(engine: EngineName, seed: number): Promis
   const { ID } = await groups.call(root, LeaseService.leaseGrant, { TTL: 3n, ID: 0n });
   await groups.call(root, KVService.put, put('brief', '', { lease: ID }));
   const backup = await groups.save(root);
-  await control.until(() => groups.latest(root).versions!.get('brief') === undefined);
+  await control.until(() => groups.latest(root).versions.get('brief') === undefined);
   groups.kill(two);
   const changes = [
     (at: VotingCluster) => write(at, 'plain', 'new'),
@@ -124,8 +124,8 @@ async function replacementByUsedCopies(engine: EngineName, seed: number): Promis
   // Reads and expiries change nothing that the backup lacks.
   const right = await groups.restore('right', backup);
   await groups.call(right, keyValues.get, { key: 'plain' });
-  expect(groups.latest(right).versions!.get('brief')).not.to.equal(undefined);
-  await control.until(() => groups.latest(right).versions!.get('brief') === undefined);
+  expect(groups.latest(right).versions.get('brief')).not.to.equal(undefined);
+  await control.until(() => groups.latest(right).versions.get('brief') === undefined);
   await expectReplacement(right);
 }
 
@@ -244,7 +244,7 @@ async function powerCutAfterDrain(engine: EngineName, seed: number): Promise<voi
   await control.until(() => map().moves.length === 0);
   const { ID } = (await groups.call(root, LeaseService.leaseLeases, {})).leases[0]!;
   await groups.call(root, LeaseService.leaseRevoke, { ID });
-  expect(groups.latest(three).versions!.get('t/a/lock')).to.equal(undefined);
+  expect(groups.latest(three).versions.get('t/a/lock')).to.equal(undefined);
 }
 
 /** Group 2 responds late to a repeated `synod group add`, after an operator has drained it, and then also after its removal. */
@@ -352,7 +352,7 @@ async function lossDuringMove(engine: EngineName, seed: number): Promise<void> {
   );
   const isUnswitched =
     holdingAt(intact).phase === Phase.RELEASED && partAt(map().shards, 't/a/1').group === 2;
-  const held = Number(groups.latest(intact).versions!.get('t/a/1')?.value);
+  const held = Number(groups.latest(intact).versions.get('t/a/1')?.value);
   const isSalvaged = random.below(2) === 0;
   const copy = await groups.restore('copy', isSalvaged ? salvaged! : backup);
   expect(await control.run(replace(copy, false, lostNumber))).to.equal('');
@@ -381,7 +381,7 @@ async function lossDuringMove(engine: EngineName, seed: number): Promise<void> {
   await groups.call(root, LeaseService.leaseRevoke, { ID });
   await control.pass(1000);
   const keysAt = (cluster: VotingCluster) =>
-    [...groups.latest(cluster).versions!.range(withPrefix('t/a/'))].length;
+    [...groups.latest(cluster).versions.range(withPrefix('t/a/'))].length;
   expect(clusters.map(keysAt)).to.deep.equal(
     [1, 2, 3].map((group) => (group === targetNumber ? bulk.length + 1 : 0)),
   );
@@ -435,7 +435,7 @@ async function lateSwitch(engine: EngineName, seed: number): Promise<void> {
   expect(await control.run(replaced)).to.equal('');
   await control.until(() => map().moves.length === 0 && partAt(map().shards, 't/a/1').group === 3);
   expect(await groups.call(root, keyValues.get, { key: 't/a/1' })).to.include({ value: 'newer' });
-  expect(groups.latest(two).versions!.keyCount).to.equal(0);
+  expect(groups.latest(two).versions.keyCount).to.equal(0);
 }
 
 async function lossOfBothGroupsOfMove(engine: EngineName, seed: number): Promise<void> {

@@ -45,7 +45,7 @@ export async function largeCluster(engine: EngineName, options: Partial<Simulate
       const first = () => cluster.replica(1);
       const last = () => cluster.cluster.replicaOn(cluster.machine(3));
       await cluster.until(() => last()?.serving === true && last()?.digest === first().digest);
-      expect(last()!.versions!.get('counter')?.value).to.have.lengthOf(appended);
+      expect(last()!.versions.get('counter')?.value).to.have.lengthOf(appended);
     },
   });
 }

@@ -67,7 +67,7 @@ export class LightGroups {
   }
 
   get keyCounts() {
-    return this.groups.map(({ local }) => local.options.state.versions!.keyCount);
+    return this.groups.map(({ local }) => local.options.state.versions.keyCount);
   }
 
   ownerOf(key: string) {
@@ -101,7 +101,7 @@ export class LightGroups {
 
   fill(count: number) {
     for (let index = 0; index < count; index += 1) {
-      const store = this.ownerOf(keyAt(index)).local.options.state.versions!;
+      const store = this.ownerOf(keyAt(index)).local.options.state.versions;
       store.put(hashBytes(keyAt(index)), hashBytes(''));
       store.commit();
     }

@@ -46,7 +46,7 @@ describe('bursts of writes without a session', () => {
       await cluster.until(() => cluster.isConverged);
     }
 
-    const values = cluster.replica(1).versions!.get('k')!.value.split(' ');
+    const values = cluster.replica(1).versions.get('k')!.value.split(' ');
     expect(values)
       .to.deep.equal([...new Set(values)])
       .and.include.members(acknowledged);

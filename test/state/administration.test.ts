@@ -85,7 +85,7 @@ describe('an import into the replicated state', () => {
       expect(driven.apply(overtaken)).to.include({ refusal: 'rights-changed' });
       driven.reload();
     }
-    const events = Array.from(driven.state.versions!.changes(10), ({ change, before }) => [
+    const events = Array.from(driven.state.versions.changes(10), ({ change, before }) => [
       change.key,
       change.modRevision,
       before?.modRevision,
@@ -95,7 +95,7 @@ describe('an import into the replicated state', () => {
       ['a', 11, 5],
       ['c', 11, undefined],
     ]);
-    expect([...driven.state.versions!.leases.keys('7')]).to.have.members(['a', 'b', 'c']);
+    expect([...driven.state.versions.leases.keys('7')]).to.have.members(['a', 'b', 'c']);
   });
 
   it('rejects a gap, a wrong version, an import that was replaced, and data above the quota', () => {

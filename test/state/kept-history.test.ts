@@ -11,7 +11,7 @@ function limitedTo(quotaBytes: number, historyBytes = 200_000) {
   driven.apply({ kind: 'set-limits', quotaBytes, historyBytes, isDefault: false });
   const update = () =>
     Array.from({ length: 30 }, () => driven.run(transaction(putting('key', value)))).at(-1);
-  const compact = () => driven.run({ kind: 'compact', revision: driven.state.versions!.revision });
+  const compact = () => driven.run({ kind: 'compact', revision: driven.state.versions.revision });
   return { driven, update, compact };
 }
 
@@ -19,7 +19,7 @@ describe('the history', () => {
   it('has a limit until the first compaction, and none afterwards', () => {
     const { driven, update, compact } = limitedTo(0);
     update();
-    expect(driven.state.versions!.compactRevision).to.be.above(20);
+    expect(driven.state.versions.compactRevision).to.be.above(20);
     compact();
     driven.apply({ kind: 'set-limits', quotaBytes: 0, historyBytes: 100_000, isDefault: false });
     driven.reload();

@@ -47,7 +47,7 @@ describe('the quota of a prefix', () => {
     expect(run(putting('a0', 'x'.repeat(20)), putting('a/2', 'xx'))).to.equal('done');
 
     change('a/', { isRemoval: true });
-    expect(driven.state.versions!.sizeObserver).to.equal(undefined);
+    expect(driven.state.versions.sizeObserver).to.equal(undefined);
     driven.reload();
     expect(outcomeOf(driven.apply(refused)), 'a late copy').to.equal(message);
   });
@@ -146,7 +146,7 @@ describe('the quota of a prefix', () => {
     expect(run(putting('a/new'))).to.include('at least 4107 are in use');
     count();
     expect(use()).to.include({ keys: 4191, cursor: undefined });
-    expect(miscount(driven.state.versions!, use())).to.equal(undefined);
+    expect(miscount(driven.state.versions, use())).to.equal(undefined);
   });
 
   it('counts an import without stopping it', () => {

@@ -93,7 +93,10 @@ export class RandomLog {
     this.#pick('', 'x', '\xff\0\x80', '\xe9value'.repeat(this.#below(60)), 'y'.repeat(this.#below(9)));
   #lease = () => this.#pick('-3', '5', '9223372036854775807');
   #range = () => ({ key: this.#key(), end: this.#pick(undefined, undefined, this.#key(), '\0') });
-  #revision = () => Math.max(1, (this.state.versions?.revision ?? 0) + 1 - this.#below(12));
+  #revision = () => {
+    const { version, versions } = this.state;
+    return Math.max(1, (version.hasVersionedStore ? versions.revision : 0) + 1 - this.#below(12));
+  };
 
   #storeOperation(): SessionOperation {
     if (this.#below(3) > 0) return { kind: 'transaction', transaction: this.#transaction(2) };
@@ -194,7 +197,7 @@ export class RandomLog {
         { kind: 'close-session', clientId: clientId(Math.max(1, sessions.nextClientId - 2)) },
       ),
       { kind: 'renew-leases', ids: [id, this.#lease()] },
-      { kind: 'expire-lease', id, renewal: this.#pick(1, versions?.leases.get(id)?.renewal ?? 1) },
+      { kind: 'expire-lease', id, renewal: this.#pick(1, versions.leases.get(id)?.renewal ?? 1) },
       {
         kind: 'set-limits',
         quotaBytes: this.#pick(0, 1500, 99_999),

@@ -79,7 +79,7 @@ describe('the cost of a slot', () => {
       expect(first.map(isPostponed)).to.deep.equal(ids.map((_, index) => index >= 9));
       const second = state.apply(state.applied! + 1, commands.slice(9));
       expect([...first.slice(0, 9), ...second]).to.deep.equal(expected);
-      expect(totalsOf(state.versions!)).to.deep.equal(totalsOf(earlier.versions!));
+      expect(totalsOf(state.versions)).to.deep.equal(totalsOf(earlier.versions));
     });
   }
 

@@ -36,13 +36,13 @@ describe('a write of KVService', () => {
       const leaseAfterWrite = () => {
         driven.run(transaction(putting('k', 'leased', '7')));
         write(kind);
-        return driven.state.versions!.get('k')!.lease;
+        return driven.state.versions.get('k')!.lease;
       };
       expect(leaseAfterWrite()).to.equal(undefined);
       upgrade();
       expect(leaseAfterWrite()).to.equal('7');
       driven.run({ kind: 'revoke-lease', id: '7' });
-      expect(driven.state.versions!.get('k')).to.equal(undefined);
+      expect(driven.state.versions.get('k')).to.equal(undefined);
     });
 
   for (const historyBytes of [2 ** 22, untilCompacted])
@@ -51,11 +51,11 @@ describe('a write of KVService', () => {
       driven.apply({ kind: 'set-limits', quotaBytes: 0, historyBytes, isDefault: false });
       const historyAfterWrites = () => {
         for (let count = 0; count < 100; count += 1) write('put', 'v'.repeat(2 ** 16));
-        return driven.state.versions!.historyBytes;
+        return driven.state.versions.historyBytes;
       };
       expect(historyAfterWrites()).to.be.at.most(2 ** 20);
       upgrade();
       expect(historyAfterWrites()).to.be.within(3 * 2 ** 20, historyBytes);
-      expect(driven.state.versions!.limits).to.include({ historyBytes });
+      expect(driven.state.versions.limits).to.include({ historyBytes });
     });
 });

@@ -57,7 +57,7 @@ export function serveFakeStore(
   const replica = {
     frontend,
     queue: new RequestQueue({ clock: realClock }),
-    view: () => new ReadView({ versions: undefined, hasShortHistory: true }, realClock),
+    view: () => new ReadView(undefined, realClock),
     leaderAddress: undefined,
     membersHash: 0,
     administration: initialAdministration,

@@ -68,7 +68,7 @@ export class Member {
   }
 
   get revision(): number {
-    return this.machine.versions!.revision;
+    return this.machine.versions.revision;
   }
 
   async restart(disk = this.disk.remount()): Promise<void> {

@@ -92,7 +92,7 @@ describe('the records of a trail', () => {
       transaction(putOf('a', 'v', '-1')),
     ]);
     member.apply(
-      [{ kind: 'expire-lease', id: '-1', renewal: member.machine.versions!.leases.get('-1')!.renewal }],
+      [{ kind: 'expire-lease', id: '-1', renewal: member.machine.versions.leases.get('-1')!.renewal }],
       null,
     );
     member.apply([

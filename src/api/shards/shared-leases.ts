@@ -200,6 +200,6 @@ export class SharedLeases {
   }
 
   #leases(): Leases | undefined {
-    return this.local.options.state.versions?.leases;
+    return this.local.options.state.versions.leases;
   }
 }

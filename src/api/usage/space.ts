@@ -4,7 +4,6 @@ import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { LocalGroup } from '../../replica/shards/local-group.js';
 import { fromBinaryString, toBinaryString } from '../../runtime/bytes.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
-import { StoreRefused } from '../../state/reads/read-view.js';
 import { isReadable } from '../../state/shards/holdings.js';
 import { mapOf } from '../../state/shards/map-versions.js';
 import { partsIn, type Span } from '../../state/mvcc/spans.js';
@@ -57,7 +56,6 @@ export async function spaceOfGroup(
 ): Promise<UsagePart> {
   const view = await replica.frontend.read(false, { signal });
   const [store, sums] = [local.options.state.versions, spaceSums()];
-  if (store === undefined) throw new StoreRefused('not-available');
   const spans = query.spans.flatMap((span) => servedParts(local, span));
   const next = await view
     .runningRead()

@@ -59,7 +59,6 @@ export class Journal {
 
   readonly #onStateChanged = (): void => {
     const { versions, administration, group } = this.replica;
-    if (versions === undefined) return;
     if (versions !== this.#store) this.#watchLeases(versions);
     const { auth } = administration;
     const { revision } = versions;

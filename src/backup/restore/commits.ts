@@ -32,10 +32,10 @@ export class BackgroundCommits {
 
   /** The move to the first file holds twice as much memory as a commit, so the load waits for it. */
   get #isInMemory(): boolean {
-    return this.keeper.options.state.versions?.backend.table === undefined;
+    return this.keeper.options.state.versions.backend.table === undefined;
   }
 
   get #unstoredBytes(): number {
-    return this.keeper.options.state.versions?.backend.unstored?.bytes ?? 0;
+    return this.keeper.options.state.versions.backend.unstored?.bytes ?? 0;
   }
 }

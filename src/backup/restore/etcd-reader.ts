@@ -65,7 +65,7 @@ export class EtcdReader implements SnapshotReader {
         await loadVerified(target, database, path);
       }
       const { layout } = (await openingOf(ownChunks(database))).administration;
-      const revision = target.state.versions?.revision ?? 0;
+      const revision = target.state.versions.revision;
       return { digest: target.state.digest(), completeThrough: heldRevision({ revision, layout }) };
     } catch (error) {
       const isOfSystem = error instanceof Error && 'syscall' in error;

@@ -81,11 +81,11 @@ async function restoreWith(
   const { state, digest, place, completeThrough } = await loadSnapshot(options, members, scratch);
   if (state.administration.isImporting) openTrial(state, options);
   const isProvisional = options.bumpRevision === undefined;
-  const { bumpRevision = provisionalBump(revisionOf(state)) } = options;
+  const { bumpRevision = provisionalBump(state.versions.revision) } = options;
   // The mark is part of the state, so members that differ in it must refuse each other.
   const clusterToken = `${options.clusterToken ?? ''}${isProvisional ? ' provisional' : ''}`;
-  if (isProvisional) checkClock(revisionOf(state));
-  checkBump(bumpRevision, revisionOf(state));
+  if (isProvisional) checkClock(state.versions.revision);
+  checkBump(bumpRevision, state.versions.revision);
   const { history } = state;
   state.beginCluster(bumpRevision);
   state.recordParent(history);
@@ -120,12 +120,10 @@ export const saveRestoredAsEtcd = (
     // The file names no member, but a state needs one.
     const members = [{ id: replicaId(1), address: 'localhost:2380' }];
     const { state } = await loadSnapshot({ path: opened.path, opened }, members, scratch);
-    checkBump(bumpRevision, revisionOf(state));
+    checkBump(bumpRevision, state.versions.revision);
     state.beginCluster(bumpRevision);
     return { keys: state.store.size, bytes: await saveForEtcd(state, output) };
   });
-
-const revisionOf = (state: KeyValueStateMachine): number => state.versions?.revision ?? 0;
 
 /** Refuses early what the first start would refuse. @throws SnapshotError */
 export function checkClock(issuedRevision: number): void {
@@ -184,7 +182,7 @@ async function initializeDirectory(
   return {
     through,
     keys: state.store.size,
-    revision: revisionOf(state),
+    revision: state.versions.revision,
     digest: Buffer.from(digest).toString('hex'),
     clusterId,
   };

@@ -59,8 +59,9 @@ export class SynodReader implements SnapshotReader {
     }
     const { digest } = await incoming.finish();
     await incoming.install();
+    state.ensureRevisions();
     const { layout } = state.administration;
-    const revision = state.versions?.revision ?? 0;
+    const { revision } = state.versions;
     return { digest, completeThrough: heldRevision({ revision, layout }) };
   }
 }

@@ -18,7 +18,7 @@ import { queryLimitLeases } from './pending-renewals.js';
 
 export interface LeaseExpiryOptions extends LeaseClockOptions {
   /** The versioned store; undefined as long as there is none. */
-  readonly versions: () => VersionedStore | undefined;
+  readonly versions: () => VersionedStore;
   /** Emits when the store has changed, or another one has taken its place. */
   readonly stateChanged: Listeners<[]>;
   /** Whether a lease cannot expire now. A renewal marks the end of each hold. */
@@ -209,13 +209,13 @@ export class LeaseExpiry {
 
   /** Follows another store that has taken the place of the present one. Renewals that both contain keep their age. */
   #follow(): void {
-    const leases = this.#options.versions()?.leases;
+    const { leases } = this.#options.versions();
     if (leases === this.#leases) return;
     this.#leases = leases;
     const before = this.#deadlines;
     this.#deadlines = new Map();
     this.#order.clear();
-    const all = [...(leases?.view().entries() ?? [])].filter(isTimed);
+    const all = [...leases.view().entries()].filter(isTimed);
     for (const lease of all.sort((one, other) => one.renewal - other.renewal)) {
       const known = before.get(lease.id);
       if (known?.lease.renewal === lease.renewal) this.#add(known);
@@ -223,7 +223,7 @@ export class LeaseExpiry {
     }
     for (const received of this.#received.values()) received.isAdopted = false;
     this.#nextAdoptionMs = -Infinity;
-    leases?.changed.add((lease, change) => {
+    leases.changed.add((lease, change) => {
       if (leases !== this.#leases) return;
       if (change === 'renewed') this.#begin(lease);
       else this.#forget(lease.id);

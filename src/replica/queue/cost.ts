@@ -21,8 +21,8 @@ export function costOfWrite(
   operation: SessionOperation | undefined,
   state: CostedState | undefined,
 ): number {
-  const store = state?.versions;
-  if (operation === undefined || state === undefined || store === undefined) return keyCost + bytes;
+  if (operation === undefined || state === undefined) return keyCost + bytes;
+  const store = state.versions;
   const work = new SliceBudget(estimateLimits);
   if (operation.kind === 'transaction') spendOnTransaction(store, operation.transaction, work);
   else if (operation.kind === 'revoke-lease') spendOnLease(store, operation.id, work);

@@ -77,7 +77,7 @@ export class ShardDuties {
     const { state, settings } = options;
     const { purgeDelayMs = defaultPurgeDelayMs } = settings;
     if (!state.isBetweenSlots || clock.now() < this.#erased.atMs + purgeDelayMs) return;
-    state.versions?.backend.purge(this.#erased.revision);
+    state.versions.backend.purge(this.#erased.revision);
     this.#erased = { revision: this.local.revision, atMs: clock.now() };
   }
 

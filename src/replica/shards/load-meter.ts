@@ -133,7 +133,7 @@ export class LoadMeter {
   }
 
   get #stamp(): number | undefined {
-    return this.local.options.state.versions?.sum.first;
+    return this.local.options.state.versions.sum.first;
   }
 
   get #shards(): Assignment[] {

@@ -154,12 +154,12 @@ export class LocalGroup {
       group: this.number,
       quotaBytes: limits?.quotaBytes ?? 0,
       usedBytes: usedBytes(versions),
-      liveBytes: neededBytesOf(versions?.keyCount ?? 0, versions?.liveBytes ?? 0),
+      liveBytes: neededBytesOf(versions.keyCount, versions.liveBytes),
     };
   }
 
   get revision(): number {
-    return this.options.state.versions?.revision ?? 0;
+    return this.options.state.versions.revision;
   }
 
   /** Resolves when this replica has reached a revision (S2). Concurrent calls share a command. @throws CallError */
@@ -250,7 +250,7 @@ export class LocalGroup {
     const reader = new PieceReader(move, cursor, () => slices.isOver(), settings.pieceBytes);
     for (;;) {
       const [{ sharding }, { versions: store, requests, hasShortHistory }] = [this, state];
-      if (sharding === undefined || store === undefined) return undefined;
+      if (sharding === undefined) return undefined;
       const build = reader.readSlice({ sharding, store, requests, hasLongHistory: !hasShortHistory });
       if (build === undefined) return undefined;
       if (build !== 'paused') return reader.loadValues(store).then(build);

@@ -90,7 +90,7 @@ export class Backlog {
   /** A small state is sent as fast as its log. */
   get isEnabled(): boolean {
     const { versions, version } = this.options.state;
-    return version.hasBacklog && versions?.backend.table !== undefined;
+    return version.hasBacklog && versions.backend.table !== undefined;
   }
 
   /** Returns the first slot that is needed if the log is truncated through one, or undefined if the disk has no room for a backlog. */
@@ -124,7 +124,7 @@ export class Backlog {
 
   #firstNeeded(through: Slot): Slot {
     const { files, registry, state, log } = this.options;
-    const { liveBytes = 0, historyBytes = 0, keyCount = 0 } = state.versions ?? {};
+    const { liveBytes, historyBytes, keyCount } = state.versions;
     const snapshotBytes = liveBytes + historyBytes + entryBytes * keyCount;
     const available = files.firstSlot ?? log.status().floor;
     const needed = [this.#firstNeededByTransfers()];

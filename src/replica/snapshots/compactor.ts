@@ -42,7 +42,7 @@ type StateWrite = (hasTime: () => boolean) => Promise<void>;
 export interface LogCompactorOptions {
   readonly state: Snapshotable & {
     readonly changed: Listeners<[]>;
-    readonly versions: { readonly liveBytes: number } | undefined;
+    readonly versions: { readonly liveBytes: number };
   };
   readonly log: Pick<ReplicatedLog<unknown>, 'applied' | 'truncate' | 'status'>;
   /** Undefined if the replica runs in memory: then the state itself serves as the snapshot. */
@@ -209,13 +209,13 @@ export class LogCompactor {
     const { storage, limits, log, clock, logger, activeTransferSlots } = this.#options;
     const { state, files } = keeper.options;
     if (storage === undefined || log.applied === undefined) return true;
-    const backend = state.versions?.backend;
-    const isInMemory = backend?.table === undefined;
+    const { backend } = state.versions;
+    const isInMemory = backend.table === undefined;
     if (clock.now() >= this.#holdsExpireMs) {
       this.#holdsExpireMs = clock.now() + holdMs;
       // This renews the holds of interrupted transfers.
       activeTransferSlots();
-      backend?.expireHolds();
+      backend.expireHolds();
     }
     const grownSlots = log.applied - (this.#covered ?? -1);
     const isLogLong =
@@ -247,7 +247,7 @@ export class LogCompactor {
     const grownSlots = log.applied - (newest?.through ?? -1);
     // While the state holds all changes of the log, a snapshot would only copy them. Current values count only up to the limit, because
     // they grow as fast as the log of a store that only gets new keys.
-    const keptBytes = (state.historyBytes ?? 0) + Math.min(state.versions?.liveBytes ?? 0, limits.bytes);
+    const keptBytes = (state.historyBytes ?? 0) + Math.min(state.versions.liveBytes, limits.bytes);
     const isUseful = () => grownBytes > keptBytes || this.#isOverLimit() || !storage.log.hasSpace;
     return (
       (grownBytes > Math.max(limits.bytes, newest?.bytes ?? 0) && isUseful()) ||
@@ -353,7 +353,7 @@ export class LogCompactor {
     const { log, limits, state, keeper, logger, activeTransferSlots } = this.#options;
     const { held, heldBytes, floor } = log.status();
     const slots = activeTransferSlots().filter((slot) => slot + 1 >= floor);
-    const stateBytes = (state.versions?.liveBytes ?? 0) + (state.historyBytes ?? 0);
+    const stateBytes = state.versions.liveBytes + (state.historyBytes ?? 0);
     const limitBytes = Math.max(
       maxOverrun * Math.max(limits.bytes, defaultLogLimits.bytes),
       keeper?.isInCharge === true ? 0 : stateBytes,

@@ -69,7 +69,7 @@ export class StateKeeper {
   get isInCharge(): boolean {
     const { state, files, memoryBytes } = this.options;
     const store = state.versions;
-    if (store === undefined || !state.version.hasLargeStores || !files.isSupported) return false;
+    if (!state.version.hasLargeStores || !files.isSupported) return false;
     return store.backend.table !== undefined || bytesOf(store) > memoryBytes;
   }
 
@@ -77,7 +77,7 @@ export class StateKeeper {
   get isDue(): boolean {
     return (
       this.isInCharge &&
-      (this.#backend?.table === undefined ||
+      (this.#backend.table === undefined ||
         this.#waitingCommits() >= 1 ||
         this.#waitingChanges() >= this.#commitChanges() ||
         2 * this.#deletionCount() >= deletionsLimit)
@@ -88,29 +88,29 @@ export class StateKeeper {
   get isWorthCommitting(): boolean {
     const rewrittenBytes = Math.max(2 * this.restBytes, commitBytesPerChange * this.#waitingChanges());
     const leastBytes = Math.max(earlyCommitShare * this.options.memoryBytes, rewrittenBytes);
-    return (this.#backend?.unstored?.bytes ?? 0) >= leastBytes;
+    return (this.#backend.unstored?.bytes ?? 0) >= leastBytes;
   }
 
   /** See `Backend.needsUpkeep`. */
   get needsUpkeep(): boolean {
-    return this.#backend?.needsUpkeep(this.options.state.version.hasSummarizedKeys) === true;
+    return this.#backend.needsUpkeep(this.options.state.version.hasSummarizedKeys);
   }
 
   /** Whether the changes in memory leave no room for a command that changes many keys. */
   get isMemoryFull(): boolean {
     const store = this.options.state.versions;
-    if (store !== undefined && store.backend.unstored === undefined)
+    if (store.backend.unstored === undefined)
       return bytesOf(store) > congestionFactor * this.#commitBytes() && this.isInCharge;
     // Sessions and leases make commits larger, but take the same memory, so they must not multiply the limit.
     const limitBytes = Math.max((congestionFactor * this.options.memoryBytes) / 2, this.#commitBytes());
-    return (store?.backend.unstored?.bytes ?? 0) > limitBytes || this.#deletionCount() >= deletionsLimit;
+    return store.backend.unstored.bytes > limitBytes || this.#deletionCount() >= deletionsLimit;
   }
 
   get isCongested(): boolean {
     const { state, clock } = this.options;
     const store = state.versions;
     // Until the move from memory begins, nothing else bounds the store.
-    if (store?.backend.unstored === undefined) return this.isMemoryFull;
+    if (store.backend.unstored === undefined) return this.isMemoryFull;
     // One deletion can fill the memory. Other writes need not wait for its commit, which is long.
     if (this.isMemoryFull && this.#waitingCommits() - (this.#running?.commits ?? 0) > 1) return true;
     if (this.#running === undefined) return false;
@@ -137,7 +137,7 @@ export class StateKeeper {
     return this.exclusively(() =>
       this.#betweenSlots(async () => {
         const backend = this.#backend;
-        if (backend === undefined || !this.isInCharge) return;
+        if (!this.isInCharge) return;
         this.#running = {
           beganMs: clock.now(),
           changeCount: this.#waitingChanges(),
@@ -167,7 +167,7 @@ export class StateKeeper {
   /** Whether a peer that moves a larger state to a file gets this state faster as rows than as a snapshot. */
   isWorthCopying(peerMemoryBytes: number): boolean {
     const { versions: store, version } = this.options.state;
-    if (store?.backend.table === undefined || !version.copiesRows) return false;
+    if (store.backend.table === undefined || !version.copiesRows) return false;
     // A snapshot leaves out the compacted records that upkeep has not deleted yet.
     const compactedBytes = store.backend.reclaimableBytes - (store.backend.table.unusedBytes ?? 0);
     return bytesOf(store) > Math.max(peerMemoryBytes, compactedBytes);
@@ -208,14 +208,14 @@ export class StateKeeper {
     await Promise.allSettled([this.#queue, this.#defragmented]);
   }
 
-  get #backend(): Backend | undefined {
-    return this.options.state.versions?.backend;
+  get #backend(): Backend {
+    return this.options.state.versions.backend;
   }
 
   /** @throws ReadExpired if a snapshot has replaced the store of this backend */
-  #fileOf(backend: Backend | undefined): StateFile & { readonly through: Slot } {
+  #fileOf(backend: Backend): StateFile & { readonly through: Slot } {
     const { current } = this.options.files;
-    if (this.#writer.isClosed || current === undefined || current.table !== backend?.table)
+    if (this.#writer.isClosed || current === undefined || current.table !== backend.table)
       throw new ReadExpired();
     return current;
   }
@@ -229,11 +229,11 @@ export class StateKeeper {
   }
 
   #waitingCommits(): number {
-    return (this.#backend?.unstored?.bytes ?? 0) / this.#commitBytes();
+    return (this.#backend.unstored?.bytes ?? 0) / this.#commitBytes();
   }
 
   #deletionCount(): number {
-    return this.#backend?.deletions.length ?? 0;
+    return this.#backend.deletions.length;
   }
 
   #commitChanges(): number {
@@ -241,7 +241,7 @@ export class StateKeeper {
   }
 
   #waitingChanges(): number {
-    return this.#backend?.unstored?.changeCount ?? 0;
+    return this.#backend.unstored?.changeCount ?? 0;
   }
 
   /** A commit covers whole slots (R22). Under load, the end of one slot and the start of the next are in the same turn. */
@@ -266,10 +266,10 @@ export class StateKeeper {
   async #defragment(): Promise<void> {
     const { files, clock } = this.options;
     // A move from memory writes the keys that were deleted since it began.
-    if (this.#backend?.table === undefined && (this.isInCharge || this.#running !== undefined))
+    if (this.#backend.table === undefined && (this.isInCharge || this.#running !== undefined))
       await this.commit();
     const backend = this.#backend;
-    if (backend?.table === undefined) return;
+    if (backend.table === undefined) return;
     const steps = backend.reclaim();
     // A snapshot can replace the store meanwhile.
     while (this.#backend === backend && steps.next().done !== true) await this.commit();

@@ -71,7 +71,7 @@ export async function scrub(
   clock: Clock,
   signal: CancelSignal,
 ): Promise<number> {
-  const revision = state.versions?.revision ?? 0;
+  const revision = state.versions.revision;
   await verifyDigest(state, clock, signal);
   await verifyValues(state, clock, signal);
   return revision;
@@ -88,7 +88,7 @@ export async function scrubRegularly(
     await clock.sleep(delayMs, signal);
     if (signal.aborted) return;
     delayMs = firstScrubMs;
-    if (state.versions?.backend.table === undefined) continue;
+    if (state.versions.backend.table === undefined) continue;
     try {
       const revision = await scrub(state, clock, signal);
       logger.info('state-scrubbed', 'verified the state file', { revision });

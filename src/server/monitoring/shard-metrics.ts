@@ -52,7 +52,7 @@ export function shardMetrics(group: LocalGroup | undefined, heldMs = 0): Family[
     gauge(
       'synod_shard_leases_ending',
       'Number of ended leases that can still have keys in some group.',
-      options?.state.versions?.leases.ending.size,
+      options?.state.versions.leases.ending.size,
     ),
   ];
 }

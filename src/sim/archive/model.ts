@@ -92,7 +92,6 @@ export class HistoryModel {
     const { state } = replica.group.options;
     state.changed.add(() => {
       const { applied = -1, versions, administration } = state;
-      if (versions === undefined) return;
       this.compactRevision = Math.max(this.compactRevision, versions.compactRevision);
       if (!isOfRootGroup || applied <= this.#slot) return;
       this.#slot = applied;

@@ -33,7 +33,6 @@ export function monitorPrefixQuotas(
   const lowestUses = new WeakMap<Quota, PrefixUse>();
   state.changed.add(() => {
     const { versions, prefixUses, administration } = state;
-    if (versions === undefined) return;
     for (const quota of administration.quotas?.entries ?? []) {
       const use = prefixUses.find(({ prefix }) => prefix === quota.prefix);
       const problem = use === undefined ? `${quota.prefix} has no counter` : miscount(versions, use);

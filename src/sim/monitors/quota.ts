@@ -22,7 +22,7 @@ export class QuotaMonitor {
   #observe({ space: { limits }, versions }: Replica): void {
     if (limits === undefined || limits.quotaBytes === 0) return;
     // Deletions are never rejected, and lengthen the history.
-    const used = usedBytes(versions) - (versions?.historyQuotaBytes ?? 0);
+    const used = usedBytes(versions) - versions.historyQuotaBytes;
     this.#limitBytes ??= Math.max(limits.quotaBytes + hashBytes, used);
     if (used > this.#limitBytes) {
       const message = `the state has ${used} bytes; the quota is ${limits.quotaBytes}`;

@@ -75,7 +75,7 @@ export class TrailMonitor {
     // A write that has failed is repeated only after a pause.
     do await clock?.sleep(100);
     while (trail.writer.isBehind);
-    const toRevision = replica.versions?.revision ?? 0;
+    const toRevision = replica.versions.revision;
     // The gap of an earlier state version is written when it ends, or when the replica stops.
     if (!replica.group.options.state.version.namesAuthors) trail.recorder.passQuietSlots(true);
     await trail.sync();

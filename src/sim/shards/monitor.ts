@@ -90,7 +90,7 @@ export class ShardMonitor {
         applied: slot = -1,
         administration: { sharding },
       } = state;
-      if (store === undefined || sharding === undefined) return;
+      if (sharding === undefined) return;
       if (slot > (this.#latest.get(group)?.slot ?? -1)) this.#onLatest(group, slot, sharding, store);
       const inputs = [sharding.holdings, store, store.backend.reader.stored?.progress];
       if (inputs.some((input, index) => input !== checked[index])) this.#checkHistory(sharding, store);
@@ -111,14 +111,14 @@ export class ShardMonitor {
       const [root] = replicas;
       if (sharding.compacted !== root?.group.sharding?.compacted)
         return `group ${sharding.group} lacks the last compaction`;
-      if (versions?.revision !== root?.versions?.revision) return `group ${sharding.group} is not level`;
-      for (const { id } of versions?.leases.view().entries() ?? [])
-        if (root?.versions?.leases.get(id) === undefined) return `group ${sharding.group} keeps lease ${id}`;
+      if (versions.revision !== root?.versions.revision) return `group ${sharding.group} is not level`;
+      for (const { id } of versions.leases.view().entries())
+        if (root.versions.leases.get(id) === undefined) return `group ${sharding.group} keeps lease ${id}`;
       for (const key of this.#keys.keys()) {
         const isOwner = partAt(map.shards, key).group === sharding.group;
         if (isOwner !== servesKey(sharding, key))
           return `group ${sharding.group} and the map disagree on ${key}`;
-        if (!isOwner && versions && hasVersionOf(versions, key))
+        if (!isOwner && hasVersionOf(versions, key))
           return `group ${sharding.group} keeps ${key}, or its history`;
       }
     }

@@ -124,7 +124,7 @@ export class ShardOperator {
         {
           kind: {
             $case: 'advance',
-            value: (this.#replicaOf(group)?.versions?.revision ?? 0) + random.below(2 ** 31),
+            value: (this.#replicaOf(group)?.versions.revision ?? 0) + random.below(2 ** 31),
           },
         },
         0,
@@ -184,7 +184,7 @@ export class ShardOperator {
   }
 
   #compact(group: number): void {
-    const revision = this.#replicaOf(group)?.versions?.revision ?? 1;
+    const revision = this.#replicaOf(group)?.versions.revision ?? 1;
     void this.#succeeds(compaction(this.#transportTo(group))(revision, callOptions));
   }
 

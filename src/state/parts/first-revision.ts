@@ -12,7 +12,7 @@ export const firstRevisionPart: Part<'first-revision'> = {
         revision <= restoredRevisionLimit ? undefined : `the first revision ${revision} is too high`,
       apply({ state }, { revision }) {
         const store = state.store.versions;
-        if (store === undefined || !isProvisional(state.administration)) return { kind: 'administered' };
+        if (!isProvisional(state.administration)) return { kind: 'administered' };
         const before = store.revision;
         store.bump(Math.max(1, revision - before));
         // Like an expiry, this is no change by a client.

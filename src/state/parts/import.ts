@@ -14,7 +14,7 @@ export const importPart: Part<'import'> = {
       apply({ state }, step) {
         const { administration, version } = state;
         const store = state.store.versions;
-        if (!version.hasAdministration || !store) return { kind: 'administered', problem: 'not available' };
+        if (!version.hasAdministration) return { kind: 'administered', problem: 'not available' };
         const next = applyImportStep({ administration, store }, step, state);
         if (typeof next === 'string') return { kind: 'administered', problem: next };
         state.administration = next.administration;

@@ -30,7 +30,7 @@ export const keysPart: Part<'get' | LeaseCommand['kind']> = {
       problem: ({ ids }) => ids.map(leaseProblem).find((problem) => problem !== undefined),
       apply({ state }, { ids }, issuer) {
         const store = state.store.versions;
-        if (store === undefined) return notAvailable;
+        if (!state.version.hasVersionedStore) return notAvailable;
         if (state.version.fencesRenewals && isFenced(state, issuer)) return rightsChanged;
         const renewed = renewLeases(store, ids, (lease) => isHeld(state.administration, lease));
         return { kind: 'leases-renewed', ids: renewed };
@@ -41,7 +41,7 @@ export const keysPart: Part<'get' | LeaseCommand['kind']> = {
       problem: ({ id }) => leaseProblem(id),
       *apply({ state, budget }, { id, renewal }): Sliced<Result> {
         const store = state.store.versions;
-        if (store === undefined) return notAvailable;
+        if (!state.version.hasVersionedStore) return notAvailable;
         const lease = store.leases.get(id);
         if (lease !== undefined && isHeld(state.administration, lease))
           return { kind: 'lease-expired', expired: false };

@@ -7,7 +7,7 @@ import type { SlotContext, Part } from './part.js';
 function apply({ state }: SlotContext, command: LimitsCommand): Result {
   const { hasShortHistory } = state;
   const store = state.store.versions;
-  if (state.limits !== undefined && store !== undefined) {
+  if (state.limits !== undefined) {
     state.limits = applyLimitsCommand(state.limits, command, usedBytes(store));
     if (!hasShortHistory || !state.hasShortHistory) store.setHistoryLimit(state.usedHistoryLimitBytes);
   }

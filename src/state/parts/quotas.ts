@@ -26,7 +26,7 @@ export const followQuotas = ({ meter, administration, store }: State): void =>
 /** Returns undefined if no prefix has a quota. */
 export function quotaCheckOf({ administration: { quotas }, meter, store }: State): QuotaCheck | undefined {
   if (quotas === undefined || quotas.entries.length === 0) return undefined;
-  return store.versions && new QuotaCheck(quotas, meter, store.versions);
+  return new QuotaCheck(quotas, meter, store.versions);
 }
 
 export const quotasPart: Part<'count-prefix'> = {

@@ -78,17 +78,13 @@ export class QuotaMeter implements SizeObserver {
   }
 
   /** Must be called whenever the table or the store may have been replaced. */
-  follow(table: QuotaTable | undefined, store: VersionedStore | undefined): void {
+  follow(table: QuotaTable | undefined, store: VersionedStore): void {
     if (store !== this.#store) this.restore(table, store, []);
     else if (table !== this.#table) this.restore(table, store, this.#counters);
   }
 
   /** The prefixes that `uses` lacks are counted from their start. */
-  restore(
-    table: QuotaTable | undefined,
-    store: VersionedStore | undefined,
-    uses: readonly PrefixUse[],
-  ): void {
+  restore(table: QuotaTable | undefined, store: VersionedStore, uses: readonly PrefixUse[]): void {
     const known = new Map(uses.map((use) => [use.prefix, use]));
     const quotas = table?.entries ?? [];
     this.#counters = quotas.map(({ prefix }) => ({
@@ -100,7 +96,7 @@ export class QuotaMeter implements SizeObserver {
     }));
     this.#activity = new Map(quotas.map(({ prefix }) => [prefix, this.activityOf(prefix)]));
     if (this.#store !== undefined) this.#store.sizeObserver = undefined;
-    if (store !== undefined && quotas.length > 0) store.sizeObserver = this;
+    if (quotas.length > 0) store.sizeObserver = this;
     this.#table = table;
     this.#store = store;
   }

@@ -65,10 +65,8 @@ interface StoreSize {
 }
 
 /** What counts against the quota. The history counts only if it has no limit of its own. */
-export const usedBytes = (store: StoreSize | undefined): number =>
-  store === undefined
-    ? 0
-    : store.liveBytes + store.historyQuotaBytes + entryBytes * (store.keyCount + store.leases.size);
+export const usedBytes = (store: StoreSize): number =>
+  store.liveBytes + store.historyQuotaBytes + entryBytes * (store.keyCount + store.leases.size);
 
 export const hasAlarm = ({ isFull, alarms }: ClusterLimits): boolean => isFull || alarms.length > 0;
 

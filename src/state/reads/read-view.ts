@@ -62,14 +62,13 @@ export interface RangeSize {
 export type CountKeys = (range: KeyRange) => Promise<number>;
 
 export interface ViewSource {
-  /** Undefined as long as the state version, or the engine, has no versioned store. */
-  readonly versions: VersionedStore | undefined;
+  readonly versions: VersionedStore;
   /** The history is short until the first transaction is applied; see `usedHistoryLimitBytes`. */
   readonly hasShortHistory: boolean;
-  /** Absent if the engine has no users and imports. */
   readonly administration?: Administration;
   readonly version?: Pick<
     StateVersion,
+    | 'hasVersionedStore'
     | 'hasAdministration'
     | 'fencesRenewals'
     | 'hasOwners'
@@ -87,7 +86,7 @@ export interface ViewSource {
  * Read access to the versioned store at one revision. The revision is that of the view's first use, so a compaction cannot overtake
  * a view on its way to the reader. Keys and ranges stay readable while the store changes, until their revision is compacted.
  *
- * All members but the first four throw `StoreRefused` if there is no versioned store, or if the requested revision cannot be read.
+ * Reads of the store throw `StoreRefused` unless the view `isAvailable`, or if the requested revision cannot be read.
  */
 export class ReadView {
   #pinned: VersionedStore | undefined;
@@ -102,60 +101,64 @@ export class ReadView {
   signal: CancelSignal | undefined;
   meter: ReadMeter | undefined;
 
-  /** @param budget what requests may hold of a store on disk */
+  /**
+   * @param source undefined for `primary-backup`, which offers only `KVService`
+   * @param budget what requests may hold of a store on disk
+   */
   constructor(
-    private readonly source: ViewSource,
+    private readonly source: ViewSource | undefined,
     private readonly clock: Clock,
     private readonly budget?: MemoryBudget,
     private readonly responseHistory?: ResponseHistory,
     readonly waitingResponses?: WaitingResponses,
   ) {}
 
+  /** False with `primary-backup`, and while a replica that is closed to clients still has the store of state versions 1 to 3. */
   get isAvailable(): boolean {
-    return this.source.versions !== undefined;
+    return this.source !== undefined && this.source.version?.hasVersionedStore !== false;
   }
 
   /** Whether the state version has users and imports. */
   get hasAdministration(): boolean {
-    return this.source.version?.hasAdministration === true;
+    return this.source?.version?.hasAdministration === true;
   }
 
   /** See `StateVersion`. */
   get fencesRenewals(): boolean {
-    return this.source.version?.fencesRenewals === true;
+    return this.source?.version?.fencesRenewals === true;
   }
 
   /** See `StateVersion`. */
   get hasOwners(): boolean {
-    return this.source.version?.hasOwners === true;
+    return this.source?.version?.hasOwners === true;
   }
 
   /** See `StateVersion`. */
   get keepsRoutes(): boolean {
-    return this.source.version?.keepsRoutes === true;
+    return this.source?.version?.keepsRoutes === true;
   }
 
   get watchesFences(): boolean {
-    return this.source.version?.watchesFences === true;
+    return this.source?.version?.watchesFences === true;
   }
 
   /** See `StateVersion`. */
   get recordsProtection(): boolean {
-    return this.source.version?.recordsProtection === true;
+    return this.source?.version?.recordsProtection === true;
   }
 
   get hasChangeovers(): boolean {
-    return this.source.version?.hasChangeovers === true;
+    return this.source?.version?.hasChangeovers === true;
   }
 
   /** See `StateVersion`. */
   get rewritesClaims(): boolean {
-    return this.source.version?.rewritesClaims === true;
+    return this.source?.version?.rewritesClaims === true;
   }
 
   /** The current one, because it has no history. */
   get administration(): Administration {
-    return this.source.administration ?? initialAdministration;
+    return this.source?.administration ?? initialAdministration;
   }
 
   get revision(): number {
@@ -180,7 +183,7 @@ export class ReadView {
 
   get hasShortHistory(): boolean {
     this.#pin();
-    return this.source.hasShortHistory;
+    return this.source?.hasShortHistory === true;
   }
 
   /** Approximate memory of the history. */
@@ -227,12 +230,12 @@ export class ReadView {
 
   /** See `Backend.prefetch`. It does not fix the revision of this view. */
   prefetch(key: string): Promise<void> | undefined {
-    return this.source.versions?.backend.prefetch(key);
+    return this.source?.versions.backend.prefetch(key);
   }
 
   /** A store in memory needs no limit, because requests only refer to its versions. */
   requestMemory(): RequestMemory {
-    if (this.source.versions?.backend.table === undefined) return new RequestMemory(Infinity);
+    if (this.source?.versions.backend.table === undefined) return new RequestMemory(Infinity);
     return this.memory ?? this.copyMemory();
   }
 
@@ -240,7 +243,7 @@ export class ReadView {
    * As `requestMemory`, within the budget of all requests. Returns undefined if they need none.
    * @param isNeeded default: only with a state file
    */
-  sharedMemory(isNeeded = this.source.versions?.backend.table !== undefined): RequestMemory | undefined {
+  sharedMemory(isNeeded = this.source?.versions.backend.table !== undefined): RequestMemory | undefined {
     const { budget } = this;
     return isNeeded ? budget && new RequestMemory(budget.limitBytes, budget) : undefined;
   }
@@ -275,13 +278,13 @@ export class ReadView {
 
   /** Keeps what is read in this turn across a defragmentation. */
   runningRead(): RunningRead {
-    const store = this.#pinned ?? this.source.versions;
+    const store = this.#pinned ?? this.source?.versions;
     return store?.backend.runningRead() ?? new RunningRead(() => undefined, undefined);
   }
 
   /** Leases stay in memory, however large the quota is. */
   get hasRoomForLease(): boolean {
-    return 2 * entryBytes * (this.source.versions?.leases.size ?? 0) < this.requestMemory().limitBytes;
+    return 2 * entryBytes * (this.source?.versions.leases.size ?? 0) < this.requestMemory().limitBytes;
   }
 
   /**
@@ -291,9 +294,9 @@ export class ReadView {
    */
   memoryCheck(transaction: Transaction, revealsKeys = true): (() => Promise<void>) | undefined {
     if (!readsRanges(transaction)) return undefined;
-    const isDeferred = isLoneDeletion(transaction) && this.source.version?.defersDeletions === true;
+    const isDeferred = isLoneDeletion(transaction) && this.source?.version?.defersDeletions === true;
     if (isDeferred && !revealsKeys) return undefined;
-    const { liveBytes = 0, keyCount = 0 } = this.source.versions ?? {};
+    const { liveBytes = 0, keyCount = 0 } = this.source?.versions ?? {};
     const memory = this.requestMemory();
     if (memory.limitBytes === Infinity) return undefined;
     const ranges = [...rangeOperationsOf(transaction)];
@@ -465,7 +468,7 @@ export class ReadView {
     const { sharding } = this.administration;
     return (
       sharding !== undefined &&
-      this.source.version?.erasesMovedKeys === true &&
+      this.source?.version?.erasesMovedKeys === true &&
       revision < this.#pin().backend.purgeRevision &&
       !servesTransaction(sharding, transaction)
     );
@@ -473,8 +476,8 @@ export class ReadView {
 
   #pin(): VersionedStore {
     if (this.#pinned !== undefined) return this.#pinned;
-    const { versions } = this.source;
-    if (versions === undefined) throw new StoreRefused('not-available');
+    const versions = this.source?.versions;
+    if (versions === undefined || !this.isAvailable) throw new StoreRefused('not-available');
     this.#pinned = versions;
     this.#revision = versions.revision;
     return versions;

@@ -12,7 +12,7 @@ import type { VersionedStore } from '../mvcc/store.js';
 import type { ReplySource } from '../mvcc/transaction.js';
 
 interface ChangingState {
-  readonly versions: VersionedStore | undefined;
+  readonly versions: VersionedStore;
   readonly changed: Listeners<[]>;
 }
 
@@ -93,8 +93,8 @@ export function keepResponseHistory(state: ChangingState, clock: Clock): () => R
   let present: ResponseHistory | undefined;
   const follow = (): void => {
     const store = state.versions;
-    if (store === undefined || store === present?.store) {
-      present?.onSlotEnd();
+    if (store === present?.store) {
+      present.onSlotEnd();
       return;
     }
     const history = new ResponseHistory(store, clock);

@@ -35,7 +35,7 @@ interface Waiting {
   readonly versionBytes: number;
   readonly ownBytes: number;
   /** The store and its revision when the response began to wait. */
-  readonly store: VersionedStore | undefined;
+  readonly store: VersionedStore;
   readonly revision: number;
   readonly drop: () => void;
   /** False once a part of the response has been sent. */
@@ -120,7 +120,7 @@ export class WaitingResponses {
   constructor(
     private readonly limitBytes: number,
     private readonly clock: Clock,
-    private readonly source: { readonly versions: VersionedStore | undefined },
+    private readonly source: { readonly versions: VersionedStore },
   ) {}
 
   /** Returns a function with the same result, which must be called once. It throws `ReadExpired` if the response was dropped. */
@@ -178,7 +178,7 @@ export class WaitingResponses {
       versionBytes,
       ownBytes,
       store,
-      revision: store?.revision ?? 0,
+      revision: store.revision,
       drop,
       isRepeatable,
     });
@@ -247,7 +247,7 @@ export class WaitingResponses {
 
   /** Returns the versions that the store no longer has in the heap, or undefined if there are too many to look up. */
   #releasedVersionsOf({ versions, store, revision }: Waiting): readonly Version[] | undefined {
-    const isSameStore = store !== undefined && store === this.source.versions;
+    const isSameStore = store === this.source.versions;
     // Until then, the history has all that was replaced since the response began to wait.
     if (isSameStore && store.backend.table === undefined && store.historyRevision <= revision) return [];
     if (versions.length > lookupLimitVersions) return undefined;

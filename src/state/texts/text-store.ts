@@ -8,8 +8,8 @@ import type { StoreSnapshot } from '../chunks/format.js';
  * versions 1 to 3.
  */
 export interface StateStore {
-  /** History, transactions and leases; undefined before state version 4. */
-  readonly versions: VersionedStore | undefined;
+  /** History, transactions and leases. Before state version 4 this store is empty, and no command changes it. */
+  readonly versions: VersionedStore;
   /** Number of keys. */
   readonly size: number;
   /** The store's part of the digest, which is updated at each write. */

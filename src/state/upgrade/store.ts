@@ -5,7 +5,7 @@ import type { BytesWrite } from '../codec/write-decoder.js';
 import { chainHash } from '../texts/fnv.js';
 import { appendText, emptyText, hashText, type HashedText } from '../../runtime/hashed-text.js';
 import { valueLimitBytes } from '../limits.js';
-import { compareKeys, type StoreCounters } from '../mvcc/store.js';
+import { compareKeys, emptyStore, type StoreCounters } from '../mvcc/store.js';
 import type { GetOperation, Result, WriteOperation, WriteResult } from '../operation.js';
 import type { EntryFragment, StoreSnapshot } from '../chunks/format.js';
 import type { StateStore } from '../texts/text-store.js';
@@ -25,7 +25,8 @@ const nodeSize = 32;
 
 /** The key/value pairs of state versions 1 to 3, sorted by the UTF-16 code units of the key. */
 export class Store implements StateStore {
-  readonly versions = undefined;
+  /** The parts of a replica that run before the upgrade find no lease, history or state file in it. */
+  readonly versions = emptyStore({ historyBytes: 0, chunkBytes: 0 });
   readonly #entries: sortedBTree.default<string, HashedText>;
   readonly #sum = new HashSum();
 

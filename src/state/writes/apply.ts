@@ -60,7 +60,7 @@ export function* applyWrite(context: SlotContext, write: Write, isPostponed: boo
   if (isPostponed) return postponed;
 
   if (write.operation.kind !== 'text' || version.keepsHistoryOfTexts) {
-    if (store === undefined) return notAvailable;
+    if (!version.hasVersionedStore) return notAvailable;
     // A client that compacts expects the history to stay until it does, even if the limit has overtaken this request.
     const keepsHistory = operation.kind === 'compact' && version.hasLargeStores;
     store.raiseHistoryLimit(keepsHistory ? untilCompacted : state.usedHistoryLimitBytes);
@@ -102,7 +102,7 @@ export function* applyWrite(context: SlotContext, write: Write, isPostponed: boo
     sessions.trim(recordedRepliesLimitBytes.ofSessions);
     state.requests.trim(recordedRepliesLimitBytes.ofRequestIds);
   }
-  return result.kind === 'put' && requestId === undefined && store
+  return result.kind === 'put' && requestId === undefined && version.hasVersionedStore
     ? { kind: 'put', revision: store.revision }
     : result;
 }
@@ -122,10 +122,10 @@ export function recordedResultOf(state: State, write: Write): Result | undefined
   return decision?.kind === 'duplicate' ? decision.result : decision;
 }
 
-function prepare({ store }: State, { operation, requestId }: Write): Prepared {
+function prepare({ version }: State, { operation, requestId }: Write): Prepared {
   if (operation.kind !== 'text') return operation;
   // All releases replace invalid UTF-8 in exactly these two cases.
-  if (store.versions === undefined || requestId !== undefined) return bytesWriteOf(textsOf(operation));
+  if (!version.hasVersionedStore || requestId !== undefined) return bytesWriteOf(textsOf(operation));
   return { kind: operation.action, key: hashBytes(operation.key), value: hashBytes(operation.value) };
 }
 
@@ -155,7 +155,6 @@ function* runOnStore(
   const { administration, version } = state;
   const { sharding } = administration;
   const store = state.store.versions;
-  if (store === undefined) return notAvailable;
   if (operation.kind === 'change-auth') {
     if (budget?.isSpent === true) yield;
     budget?.spend(authChangeItems(administration.auth), 0);

@@ -38,7 +38,7 @@ describe('the users and leases of an archived revision', () => {
     pending = new PendingFrame(afterRevision, journal);
   }
   async function archiveFrame() {
-    const store = driven.state.versions!;
+    const store = driven.state.versions;
     pending.add([...store.changes(pending.through + 1, 0)], store.revision);
     await appender.append(pending.take(1, false, true)!, store.revision);
   }
@@ -48,7 +48,7 @@ describe('the users and leases of an archived revision', () => {
   }
   function write(lease?: string) {
     driven.run(transaction(putting(`key${lease}`, '', lease)));
-    return driven.state.versions!.revision;
+    return driven.state.versions.revision;
   }
   const grant = (id: string, ttlSeconds: number) => driven.run({ kind: 'grant-lease', id, ttlSeconds });
   const revoke = (id: string) => driven.run({ kind: 'revoke-lease', id });

@@ -13,7 +13,7 @@ const forever = () => new Promise<never>(() => undefined);
 describe('a serializable read', () => {
   it('is served if the leader is lost while it waits for a place', async () => {
     const clock = new FakeClock();
-    const view = new ReadView({ versions: undefined, hasShortHistory: false }, clock);
+    const view = new ReadView(undefined, clock);
     let hasLeader = true;
     const frontend = new KeyValueFrontend({
       clock,

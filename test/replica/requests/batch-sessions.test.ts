@@ -48,7 +48,7 @@ class Batches {
   }
 
   get value() {
-    return this.state.versions!.get('k')?.value;
+    return this.state.versions.get('k')?.value;
   }
 
   write(write: EncodedStoreOperation) {

@@ -23,7 +23,7 @@ import { rejection } from '../../support/rejection.js';
 
 const { signal } = new AbortController();
 
-const view = () => new ReadView({ versions: undefined, hasShortHistory: true }, realClock);
+const view = () => new ReadView(undefined, realClock);
 
 /** A frontend on a log that answers each command with the output of `answer`. */
 const frontendOn = (answer: (command: Command) => Result | LogError): CalledReplica => ({

@@ -199,7 +199,7 @@ describe('a state file outside the page cache', () => {
         undefined,
         () => needsValues,
       );
-      expect(keys).to.deep.equal(Array.from(cold.pair.memory.versions!.range(everything), ({ key }) => key));
+      expect(keys).to.deep.equal(Array.from(cold.pair.memory.versions.range(everything), ({ key }) => key));
       expect(cold.faults).to.be.below(keyCount / 10);
       expect([...cold.cached].filter((key) => key.startsWith('v')).length).to.be.closeTo(
         needsValues ? keyCount : 0,

@@ -51,9 +51,9 @@ async function expectIntact(pair: PairedStates) {
     pair.expectSame();
     for (let revision = pair.store.compactRevision; revision <= pair.store.revision; revision += 1)
       pair.expectSame(({ versions }) => [
-        Array.from(versions!.range(everything, { revision }), textOf),
-        atOnce(versions!.backend.frozen().countKeys({ key: 'b', end: 'f' }, revision)),
-        [versions!.liveBytes, versions!.historyBytes, ...versions!.leases.keys('7')],
+        Array.from(versions.range(everything, { revision }), textOf),
+        atOnce(versions.backend.frozen().countKeys({ key: 'b', end: 'f' }, revision)),
+        [versions.liveBytes, versions.historyBytes, ...versions.leases.keys('7')],
       ]);
   };
   expectSameReads();

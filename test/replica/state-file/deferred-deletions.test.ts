@@ -32,7 +32,7 @@ async function filled(stateVersion?: number) {
 
 function expectSameReads(pair: PairedStates, revision: number) {
   pair.expectSame(({ versions }) => {
-    const store = versions!;
+    const store = versions;
     const first = Math.max(revision - 1, store.compactRevision);
     return [
       [0, 99, 100, 1235, 2499, 2500].map((at) => textOf(store.get(keyOf(at)))),
@@ -156,7 +156,7 @@ describe('a deletion of many stored keys', () => {
     expect(pair.store.backend.deletions).to.have.lengthOf(1);
     await pair.keeper.commit();
     await pair.restart();
-    pair.expectSame(({ versions }) => [versions!.historyBytes, versions!.backend.history.firstRevision]);
+    pair.expectSame(({ versions }) => [versions.historyBytes, versions.backend.history.firstRevision]);
   });
 
   it('is completed and freed by a defragmentation', async () => {

@@ -59,7 +59,7 @@ describe('a compaction at the revision of a large deletion', () => {
     driven.apply({ kind: 'open-session', idOffset: 0 });
     for (const key of keys) driven.run(transaction(putting(key, value)));
     driven.run(deletion);
-    const store = driven.state.versions!;
+    const store = driven.state.versions;
     driven.run({ kind: 'compact', revision: store.revision });
     expect(store.historyBytes).to.be.above(keys.length * value.length);
   });

@@ -51,7 +51,7 @@ function randomChanges(random: Random) {
 }
 
 function contentOf({ versions }: KeyValueStateMachine) {
-  const store = versions!;
+  const store = versions;
   const eventsFrom = (revision: number, skipped: number) =>
     Array.from(store.changes(revision, skipped), ({ change, before }) => [change, before].map(textOf));
   return JSON.stringify([

@@ -121,7 +121,7 @@ describe('long keys with a common start', () => {
     const readers: (() => boolean)[] = [];
     const addReader = () => {
       const keyRange = random.below(2) === 0 ? everything : { key: anyKey(), end: anyKey() };
-      const expected = Array.from(own.memory.versions!.range(keyRange), ({ first }) => first);
+      const expected = Array.from(own.memory.versions.range(keyRange), ({ first }) => first);
       const steps = own.store.backend.frozen().liveSteps(keyRange, { revision: own.store.revision });
       readers.push(() => {
         const step = steps.next();

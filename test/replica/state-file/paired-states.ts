@@ -90,7 +90,7 @@ export class PairedStates {
   }
 
   get store() {
-    return this.state.versions!;
+    return this.state.versions;
   }
 
   apply(command: Command | Uint8Array) {
@@ -190,12 +190,12 @@ export class PairedStates {
     await this.sweep();
     const count = (section: string) =>
       [...rowsOf(this.store.backend.reader.stored!, section, after(section))].length;
-    const view = this.memory.versions!.view();
+    const view = this.memory.versions.view();
     const newest = [...view.newest()];
     const long = [...newest, ...view.superseded()].filter(({ value }) => value.length > shortValueBytes);
     expect(['c', 'k', 'l', 'p', 'r', 't', 'v', 'x'].map(count)).to.deep.equal([
       ...[
-        this.memory.versions!.backend.history.chunks().length,
+        this.memory.versions.backend.history.chunks().length,
         newest.length,
         newest.filter(({ lease }) => lease !== undefined).length,
       ],

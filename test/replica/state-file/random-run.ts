@@ -103,7 +103,7 @@ export class RandomRun {
       this.#checkLeases();
       if (this.#hasMoves && this.random.below(8) === 0) await this.#moveAwayAndBack();
       if (this.random.below(4) === 0)
-        this.#oneOf([this.pair.store, this.pair.memory.versions!]).backend.purge(Infinity);
+        this.#oneOf([this.pair.store, this.pair.memory.versions]).backend.purge(Infinity);
       if (this.random.below(2) > 0) this.pair.run(this.#operation());
       else await this.pair.runInSlices(this.#operation(), () => this.#pause());
     }
@@ -229,7 +229,7 @@ export class RandomRun {
     const [range, lease] = [this.#range(), this.#oneOf(leases)];
     const revision = Math.max(this.#revision(), this.#erasedRevision);
     this.pair.expectSame(({ versions }) => {
-      const store = versions!;
+      const store = versions;
       return [
         [store.keyCount, store.liveBytes, store.historyBytes, store.historyQuotaBytes],
         [store.get(range.key), store.get(range.key, { revision }), ...store.range(range, { revision })].map(
@@ -248,7 +248,7 @@ export class RandomRun {
 
   async #longReads(state: KeyValueStateMachine) {
     const view = new ReadView(state, instantClock);
-    const exported = [...(await keptVersions(state.versions!.view(), new TimeSlices(instantClock)))()];
+    const exported = [...(await keptVersions(state.versions.view(), new TimeSlices(instantClock)))()];
     const hash = await view.hash(Math.max(1, view.compactRevision));
     // No group is exported by itself.
     if (this.#hasMoves) return hash;
@@ -280,7 +280,7 @@ export class RandomRun {
   }
 
   #revision() {
-    const { revision, compactRevision } = this.pair.memory.versions!;
+    const { revision, compactRevision } = this.pair.memory.versions;
     return revision - this.random.below(revision - Math.max(1, compactRevision) + 1);
   }
 

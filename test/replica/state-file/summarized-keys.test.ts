@@ -98,7 +98,7 @@ describe('the index of a state file', () => {
         if (first === 400) await pair.keeper.commit();
       }
       for (let at = revision; at <= pair.store.revision; at += 1) {
-        const expected = [...pair.memory.versions!.range(range, { revision: at })].length;
+        const expected = [...pair.memory.versions.range(range, { revision: at })].length;
         const rows = await rowsReadBy(pair, () => expect(countOf(pair, range, at)).to.equal(expected));
         expect(rows['k']).to.be.below(400);
       }

@@ -39,7 +39,7 @@ describe('a permission with an empty key', () => {
           { ...initialAdministration, auth: authWith('\0') },
           { fence: 0, user: 'shop' },
           { kind: 'revoke-lease', id: '7' },
-          driven.state.versions!,
+          driven.state.versions,
           stateVersionOf(version),
         ),
       )?.outcome;

@@ -58,7 +58,7 @@ describe('the mark of an access file', () => {
     driven.change('protect');
     const { administration, versions } = driven.state;
     expect(needsAccessFile(administration)).to.equal(true);
-    expect(isUntouched(administration.origin!, administration, versions!)).to.equal(true);
+    expect(isUntouched(administration.origin!, administration, versions)).to.equal(true);
   });
 
   for (const isEnabled of [true, false])

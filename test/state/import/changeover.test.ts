@@ -40,10 +40,10 @@ describe('a changeover in the replicated state', () => {
   }
   const phase = () => driven.state.administration.changeover?.phase;
   const isOpen = () => !driven.state.administration.isImporting;
-  const renewalOf = (id: string) => driven.state.versions!.leases.get(id)!.renewal;
+  const renewalOf = (id: string) => driven.state.versions.leases.get(id)!.renewal;
   function expires(id: string, renewal = renewalOf(id)): boolean {
     driven.apply({ kind: 'expire-lease', id, renewal });
-    return driven.state.versions!.leases.get(id) === undefined;
+    return driven.state.versions.leases.get(id) === undefined;
   }
 
   const size = () => driven.state.store.size;
@@ -80,7 +80,7 @@ describe('a changeover in the replicated state', () => {
       expect(step({ kind: 'compact', revision: 2 })).to.include('ahead of the copy');
       expect(step(claim(), 'second', 2)).to.equal(undefined);
       expect(step(copying[2]!)).to.equal('another import has begun');
-      expect([size(), driven.state.versions!.leases.size]).to.deep.equal([1, 0]);
+      expect([size(), driven.state.versions.leases.size]).to.deep.equal([1, 0]);
       steps(
         [
           { kind: 'changes', changes: [rewrite(3), rewrite(4)], isComplete: true },
@@ -248,7 +248,7 @@ describe('a changeover in the replicated state', () => {
 
   it('lets no import begin while etcd may be fenced, and remembers an aborted alarm until the next one', () => {
     steps([...copying, fence('11')]);
-    expect(canBeginImport(driven.state.administration, driven.state.versions!)).to.equal(false);
+    expect(canBeginImport(driven.state.administration, driven.state.versions)).to.equal(false);
     expect(step(begin, 'second')).to.equal('another import has fenced its source');
     expect(step(fence('12'))).to.equal('the import already has a fence');
     steps([abort('11')], 'second');

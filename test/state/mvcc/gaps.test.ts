@@ -14,7 +14,7 @@ describe('a store whose revisions have gaps', () => {
     const revisions: number[] = [];
     for (let round = 0; round < 24; round += 1) {
       const revision = pair.store.revision + [1, 1024, 2 ** 40][round % 3]!;
-      for (const { versions } of [pair.state, pair.memory]) versions!.advance(revision - 1);
+      for (const { versions } of [pair.state, pair.memory]) versions.advance(revision - 1);
       pair.run(transaction(putting(`key ${round % 5}`, String(round)), putting('shared', String(round))));
       revisions.push(revision);
       if (round % 2 === 0) await pair.keeper.commit();
@@ -29,7 +29,7 @@ describe('a store whose revisions have gaps', () => {
     copy.apply(compaction);
     await pair.expectNoLeak();
     for (const state of [pair.state, copy.state]) {
-      const store = state.versions!;
+      const store = state.versions;
       expect(state.digest()).to.deep.equal(pair.memory.digest());
       expect(store.historyRevision).to.be.within(revisions[1]!, revisions[10]!);
       expect(store.get('shared', { revision: revisions[14]! - 1 })?.value).to.equal('13');
@@ -37,13 +37,13 @@ describe('a store whose revisions have gaps', () => {
       expect(changes).to.deep.equal(revisions.slice(14).flatMap((revision) => [revision, revision]));
       const at = { revision: revisions[20]! - 500 };
       expect([...store.range(everything, at)].map(textOf)).to.deep.equal(
-        [...pair.memory.versions!.range(everything, { revision: revisions[19]! })].map(textOf),
+        [...pair.memory.versions.range(everything, { revision: revisions[19]! })].map(textOf),
       );
     }
   });
 
   it('never lowers its revision', () => {
-    const store = new DrivenState().state.versions!;
+    const store = new DrivenState().state.versions;
     store.advance(10);
     store.advance(5);
     expect(store.revision).to.equal(10);

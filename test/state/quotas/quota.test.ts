@@ -53,7 +53,7 @@ describe('the quota', () => {
 
   it('refuses every kind of write that adds data, and changes nothing', () => {
     fill();
-    const { revision } = machine.versions!;
+    const { revision } = machine.versions;
     const nested = { compares: [], success: [putOf('e')], failure: [] };
     expect([
       write('append', 'a', 'x'),
@@ -62,7 +62,7 @@ describe('the quota', () => {
       transact([{ kind: 'transaction', transaction: nested }]),
       run({ kind: 'grant-lease', id: '1', ttlSeconds: 5 }),
     ]).to.deep.equal(Array(5).fill('no-space'));
-    expect([machine.versions!.revision, usedBytes(machine.versions)]).to.deep.equal([revision, 3000]);
+    expect([machine.versions.revision, usedBytes(machine.versions)]).to.deep.equal([revision, 3000]);
   });
 
   it('counts leases, and all puts of a transaction together', () => {
@@ -149,14 +149,14 @@ describe('the quota', () => {
   });
 
   it('lowers and raises the limit of a history that is in use, and leaves a short one short', () => {
-    const limitBytes = () => machine.versions!.limits.historyBytes;
+    const limitBytes = () => machine.versions.limits.historyBytes;
     setLimits(0, false, 2 ** 22);
     expect(limitBytes()).to.equal(2 ** 20);
     transact([]);
     expect(limitBytes()).to.equal(2 ** 22);
     setLimits(0, false, 2 ** 21);
     for (let count = 0; count < 50; count += 1) write('put', 'a', 'x'.repeat(100_000));
-    expect(machine.versions!.historyBytes).to.be.within(2 ** 20, 2 ** 21);
+    expect(machine.versions.historyBytes).to.be.within(2 ** 20, 2 ** 21);
     setLimits(0, false, 2 ** 23);
     expect([limitBytes(), machine.hasShortHistory]).to.deep.equal([2 ** 23, false]);
   });

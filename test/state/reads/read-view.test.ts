@@ -77,7 +77,7 @@ describe('a read view', () => {
   }
 
   it('rejects reads without a versioned store', async () => {
-    const view = new ReadView({ versions: undefined, hasShortHistory: true }, store.clock);
+    const view = new ReadView(undefined, store.clock);
     expect(view.isAvailable).to.equal(false);
     expect((await rejection(view.hash(1), StoreRefused)).refusal).to.equal('not-available');
   });

@@ -59,7 +59,7 @@ class Store {
     sent = writeCommand(session(1, 1), 'append', id, 'x'),
   ): string {
     const { machine } = this;
-    const before = machine.versions!.revision;
+    const before = machine.versions.revision;
     const { clientId, sequence } = session(this.#clientId, (this.#sequence += 1));
     const write = named({ ...sent, session: undefined } as never, requestName(id, startMs));
     const issuer = owner === 0 ? [] : [encodeIssuer({ fence: 0, user: '', owner })];
@@ -70,7 +70,7 @@ class Store {
     });
     const [result] = machine.apply(machine.applied! + 1, [command]) as [Result];
     if (result.kind === 'refused') return result.refusal;
-    return machine.versions!.revision > before ? 'ran' : 'known';
+    return machine.versions.revision > before ? 'ran' : 'known';
   }
 
   forget(through = this.kept.next - 1, lostThroughMs?: number) {

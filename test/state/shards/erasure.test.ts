@@ -68,8 +68,8 @@ describe('the keys that a move leaves behind', () => {
       pair.expectSame();
       expect([historyOfRest(), pair.store.compactRevision]).to.deep.equal([before, compactRevision]);
     }
-    pair.memory.versions!.backend.purge(Infinity);
-    expect([...pair.memory.versions!.changes(1)]).to.have.lengthOf(42);
+    pair.memory.versions.backend.purge(Infinity);
+    expect([...pair.memory.versions.changes(1)]).to.have.lengthOf(42);
     pair.run({ kind: 'compact', revision: 30 });
     pair.expectSame();
   });

@@ -40,7 +40,7 @@ export class GroupState {
   }
 
   get store() {
-    return this.state.versions!;
+    return this.state.versions;
   }
 
   get map() {

@@ -400,7 +400,7 @@ describe('InvalidSnapshot describes', () => {
 describe('a snapshot of a state with a wrong digest', () => {
   it('throws instead of yielding the footer', () => {
     const machine = versionedState();
-    Object.assign(machine.versions!.get('b')!, { value: 'Second' });
+    Object.assign(machine.versions.get('b')!, { value: 'Second' });
     const written: Uint8Array[] = [];
     const write = () => {
       for (const chunk of machine.snapshot().chunks()) written.push(chunk);
