@@ -104,6 +104,8 @@ export interface ReplicaSettings extends ProtectionGaps {
   readonly onApplied?: ApplyObserver;
   /** Called at named points; tests crash the process there. */
   readonly trace?: (event: string) => void;
+  /** Returns a problem of the process, for the status. It does not keep the replica from serving. Empty if there is none. */
+  readonly warning?: () => string;
   /** Called when this replica closes itself after a fatal error. */
   readonly onFailure: (error: unknown) => void;
 }

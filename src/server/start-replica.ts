@@ -131,7 +131,11 @@ export async function runReplica(config: ReplicaConfig): Promise<VotingReplica> 
       limitBytes: config.trail.maxBytes ?? defaultTrailBytes,
       ageLimitMs: config.trail.maxAgeMs,
     };
-    const opened = await engine.openReplica({ ...settings, ...gaps, loneClusterId, trail }, (peer) =>
+    const warning = (): string =>
+      [node.monitoring.backups?.trouble, replica?.trail?.writer.trouble, node.accessTrouble]
+        .filter(Boolean)
+        .join(', and ');
+    const opened = await engine.openReplica({ ...settings, ...gaps, loneClusterId, trail, warning }, (peer) =>
       node.channels.open(peer),
     );
     replica = opened.replica;
@@ -150,7 +154,7 @@ export async function runReplica(config: ReplicaConfig): Promise<VotingReplica> 
     });
     replica.start();
     replica.readProbe.start();
-    await replica.loneFounder.listen();
+    await replica.listenForFormerPeers();
     new RelayKeeper({
       replica,
       relay: node.relay,
@@ -165,11 +169,6 @@ export async function runReplica(config: ReplicaConfig): Promise<VotingReplica> 
       const host = hostBesideData(config.backups.directory, backupThread, dataPlace);
       node.monitoring.backups = new Backups(config.backups, replica, logger, host);
     }
-    const trailWriter = replica.trail?.writer;
-    replica.warning = () =>
-      [node.monitoring.backups?.trouble, trailWriter?.trouble, node.accessTrouble]
-        .filter(Boolean)
-        .join(', and ');
     backingUp = node.monitoring.backups?.run(closing.signal);
     reportMissingProtection(replica, gaps, logger);
     if (config.access !== undefined) void recordProtection(replica, 'protect', realClock, closing.signal);

@@ -197,7 +197,7 @@ export const apiMutants: readonly Mutant[] = [
     rule: 'R23: a new member admits no client before it has applied its registration',
     engine,
     detectedBy: 'sim/stranger',
-    edits: [{ file: 'replica/replica.js', find: '!hasJoined(this.#settings) ||', replace: 'true ||' }],
+    edits: [{ file: 'replica/readiness.js', find: '!hasJoined ||', replace: 'true ||' }],
   },
   {
     name: 'users-not-installed',

@@ -77,7 +77,7 @@ export const batchMutants: readonly Mutant[] = [
     name: 'batch-session-proposed-early',
     rule: 'R14: a replica proposes only what the active state version has',
     engine: 'omnipaxos',
-    edits: [{ file: 'replica/replica.js', find: 'state.version.numbersBatches', replace: 'true' }],
+    edits: [{ file: 'replica/wiring.js', find: 'state.version.numbersBatches', replace: 'true' }],
   },
   {
     name: 'batch-session-in-identity',

@@ -158,7 +158,7 @@ export const readMutants: readonly Mutant[] = [
     engine,
     edits: [
       {
-        file: 'replica/replica.js',
+        file: 'replica/wiring.js',
         find: 'read: (operation) => state.get(operation),',
         replace: `read: (operation) => state.get(operation),
             recorded: (command) => state.recordedResult(command),`,

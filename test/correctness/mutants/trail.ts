@@ -12,8 +12,8 @@ export const trailMutants: readonly Mutant[] = [
   simulated(
     'snapshot-ahead-of-the-trail',
     'the trail is on disk before a snapshot or commit covers its slots',
-    'replica/replica',
-    'syncTrail: () => this.trail?.sync(),',
+    'replica/wiring',
+    'syncTrail: () => trail?.sync(),',
     'syncTrail: () => undefined,',
   ),
   simulated(
