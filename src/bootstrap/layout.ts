@@ -42,7 +42,7 @@ const successorDraft = '.synod-new-cluster.tmp';
 
 /** The names of docs/internals/storage-format.md, with their suffixes. */
 export const isReplicaFile = (name: string): boolean =>
-  /^(identity|restore-incomplete|suspect|forced|log-\d{10}\.segment|reserve-\d+|backlog-\d+|snapshot-\d{16}|state-\d{16})(\.\d+)?(\.tmp)?(-lock|\.damaged)?$/.test(
+  /^(identity|restore-incomplete|suspect|forced|upgrade|log-\d{10}\.segment|reserve-\d+|backlog-\d+|snapshot-\d{16}|state-\d{16})(\.\d+)?(\.tmp)?(-lock|\.damaged)?$/.test(
     name,
   );
 

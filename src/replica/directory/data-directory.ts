@@ -14,6 +14,7 @@ import { initialHardState } from '../../storage/wal/hard-state.js';
 import { logRecord } from '../../storage/wal/record.js';
 import { WriteAheadLog, type LogOptions, type RecoveredLog } from '../../storage/wal/write-ahead-log.js';
 import { WatchedDisk } from '../../storage/watched-disk.js';
+import { UpgradeRecord } from '../membership/upgrade-record.js';
 import {
   checkIdentity,
   DirectoryMismatch,
@@ -62,6 +63,7 @@ export interface DataDirectory extends Pick<
   readonly stateFiles: StateFiles;
   readonly backlog: BacklogFiles;
   readonly quarantine: QuarantineMarker;
+  readonly upgrade: UpgradeRecord;
 }
 
 type WatchedOptions = DirectoryOptions & Pick<DataDirectory, 'disk'>;
@@ -163,6 +165,7 @@ async function openedDirectory(
 ): Promise<DataDirectory> {
   disk.loadBytes = () => log.load.totalBytes;
   const names = await disk.list();
+  const upgrade = await UpgradeRecord.open(disk, names, { directoryId, bootCounter: log.bootCounter });
   const snapshots = await SnapshotFiles.open(disk, trace, names);
   const stateFiles = new StateFiles(disk, names, trace);
   const quarantine = await QuarantineMarker.read(disk);
@@ -179,6 +182,7 @@ async function openedDirectory(
     stateFiles,
     backlog,
     quarantine,
+    upgrade,
   };
 }
 

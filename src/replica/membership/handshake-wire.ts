@@ -30,6 +30,7 @@ const helloToWire = (hello: Hello): HelloMessage => ({
   minimumStateVersion: hello.minimumStateVersion,
   maximumStateVersion: hello.maximumStateVersion,
   stateVersion: hello.stateVersion,
+  upgrade: hello.upgrade,
   checkpoint: hello.checkpoint && { ...hello.checkpoint, digest: Buffer.from(hello.checkpoint.digest) },
   pins: hello.reportedPeers.map(({ replica, ...pin }) => ({ replicaId: replica, ...pin })),
   diskFull: hello.isDiskFull,
@@ -112,6 +113,7 @@ function helloFromWire(message: HelloMessage | undefined): Hello {
     minimumStateVersion: message.minimumStateVersion,
     maximumStateVersion: message.maximumStateVersion,
     stateVersion: message.stateVersion,
+    ...(message.upgrade && { upgrade: message.upgrade }),
     checkpoint: checkpointFromWire(message.checkpoint),
     reportedPeers: message.pins.map((pin) => ({
       replica: replicaId(pin.replicaId),

@@ -63,6 +63,13 @@ export interface DiskReport {
   readonly isHanging: boolean;
 }
 
+/** The wait of one replica before the state version is raised; see state-version.ts. */
+export interface UpgradeWait {
+  /** The latest version of its software, also while it holds an earlier one. */
+  readonly stateVersion: number;
+  readonly remainingMs: number;
+}
+
 /** Exchanged between all replicas at a fixed interval, independent of the engine. */
 export interface Hello extends ClusterIdentity {
   /** The sender's address for clients; undefined if it sends none. */
@@ -76,6 +83,8 @@ export interface Hello extends ClusterIdentity {
   readonly minimumStateVersion: number;
   readonly maximumStateVersion: number;
   readonly stateVersion: number;
+  /** Absent if the sender supports no later version than the active one, or is of a release that does not wait. */
+  readonly upgrade?: UpgradeWait | undefined;
   /** The sender's latest checkpoint. */
   readonly checkpoint: Checkpoint | undefined;
   /** The sender stops, because its state differs from that of a majority (R13). */

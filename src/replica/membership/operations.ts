@@ -110,7 +110,7 @@ const notComplete = (): CallError =>
       'the membership change was accepted, but is not known to be complete; keep all replicas until `synod member list` shows that it is',
   });
 
-const named = (ids: readonly ReplicaId[]): string =>
+export const named = (ids: readonly ReplicaId[]): string =>
   `replica${ids.length === 1 ? '' : 's'} ${ids.join(' and ')}`;
 
 /** Changes the members for operators and for new replicas. Refuses what would cost the cluster its majority (R18). */
@@ -391,6 +391,10 @@ export class MemberOperations {
     });
     if (result.kind !== 'members-refused') return result;
     const { refusal } = result;
+    if (refusal === 'address-in-use' && command.kind === 'announce' && command.mayShareAddress === true)
+      throw membersRefused(
+        `${refusalTexts[refusal]}; remove that member first. A stopped member can share its address only after \`synod finish-upgrade\``,
+      );
     throw (refusal === 'unregistered' ? membersNotReady : membersRefused)(refusalTexts[refusal]);
   }
 }

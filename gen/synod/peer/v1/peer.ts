@@ -207,7 +207,25 @@ export interface Hello {
   /** An operation on the sender's disk does not complete. */
   diskHanging: boolean;
   /** The sender stops, because its state differs from that of a majority. */
-  diverged?: boolean | undefined;
+  diverged?:
+    | boolean
+    | undefined;
+  /**
+   * Absent if the sender supports no later state version than the active one, and in
+   * version 0.7.0.
+   */
+  upgrade?: UpgradeWait | undefined;
+}
+
+/** UpgradeWait is the wait of one replica before the state version is raised. */
+export interface UpgradeWait {
+  /**
+   * Highest state version of the sender's software. While the sender holds the state
+   * version, its maximum_state_version is lower.
+   */
+  stateVersion: number;
+  /** Running time that the sender still needs. */
+  remainingMs: number;
 }
 
 /** RequestLimits contains the limits of a request of the etcd API. */
@@ -1089,6 +1107,7 @@ function createBaseHello(): Hello {
     diskWaitMs: 0,
     diskHanging: false,
     diverged: undefined,
+    upgrade: undefined,
   };
 }
 
@@ -1181,6 +1200,9 @@ export const Hello: MessageFns<Hello> = {
     }
     if (message.diverged !== undefined) {
       writer.uint32(224).bool(message.diverged);
+    }
+    if (message.upgrade !== undefined) {
+      UpgradeWait.encode(message.upgrade, writer.uint32(234).fork()).join();
     }
     return writer;
   },
@@ -1430,6 +1452,71 @@ export const Hello: MessageFns<Hello> = {
             }
 
             message.diverged = reader.bool();
+            continue;
+          }
+          case 29: {
+            if (tag !== 234) {
+              break;
+            }
+
+            message.upgrade = UpgradeWait.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseUpgradeWait(): UpgradeWait {
+  return { stateVersion: 0, remainingMs: 0 };
+}
+
+export const UpgradeWait: MessageFns<UpgradeWait> = {
+  encode(message: UpgradeWait, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.stateVersion !== 0) {
+      writer.uint32(8).uint64(message.stateVersion);
+    }
+    if (message.remainingMs !== 0) {
+      writer.uint32(16).uint64(message.remainingMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): UpgradeWait {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseUpgradeWait();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.stateVersion = longToNumber(reader.uint64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.remainingMs = longToNumber(reader.uint64());
             continue;
           }
         }
