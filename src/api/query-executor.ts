@@ -1,5 +1,5 @@
 import { Report, SpanResponse, Spans, UsagePart, type Level } from '../../gen/synod/group/v1/group.js';
-import type { ServiceBackend } from '../replica/service-backend.js';
+import type { VotingBackend } from '../replica/service-backend.js';
 import { Coordinator } from '../replica/shards/coordinator.js';
 import { LoadMeter } from '../replica/shards/load-meter.js';
 import { Cancellation } from '../runtime/cancellation.js';
@@ -21,7 +21,7 @@ import { Standing } from './shards/standing.js';
 
 /** Starts the measuring and balancing of a replica, and returns what executes the queries that it receives. */
 export function queryExecutor(
-  replica: ServiceBackend,
+  replica: VotingBackend,
   queries: GroupQueries,
   { tasks, keyValues, watches, leases }: EtcdServices,
 ): ExecuteQuery {

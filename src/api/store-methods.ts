@@ -1,5 +1,4 @@
-import type { ServiceBackend } from '../replica/service-backend.js';
-import { ampleMemory } from '../runtime/memory-plan.js';
+import type { ServiceBackend, VotingBackend } from '../replica/service-backend.js';
 import type { AccessControl } from './access/access-control.js';
 import { importMethod } from './admin/import.js';
 import { BackupTurns } from './admin/backup-turns.js';
@@ -36,8 +35,7 @@ import { usageMethods } from './usage/methods.js';
 export interface StoreMethodsOptions {
   readonly replica: ServiceBackend;
   readonly access: AccessControl | undefined;
-  /** Undefined for an engine without the etcd API. */
-  readonly etcd: EtcdSettings | undefined;
+  readonly etcd: EtcdSettings;
   readonly operations?: OperationObserver | undefined;
   /** Without it, the replica offers no shards. */
   readonly connectToGroup?: ConnectToGroup | undefined;
@@ -59,27 +57,27 @@ const rootServices =
 const keyServices = /^\/(etcdserverpb\.KV|synod\.kv\.v1\.KVService)\//;
 
 /** All methods that clients call on a replica, in a real process and in a simulated one. */
-export function storeMethods({
-  replica,
-  access,
-  etcd,
-  operations,
-  connectToGroup,
-}: StoreMethodsOptions): StoreMethods {
-  const { memoryPlan = ampleMemory } = replica;
+export function storeMethods(options: StoreMethodsOptions): StoreMethods {
+  const { replica, operations } = options;
+  if (replica.voting !== undefined) return votingMethods(replica.voting, options);
+  const methods = [...keyValueMethods(replica, taskRunner(replica), operations), ...adminMethods(replica)];
+  return { methods, peerMethods: [], watches: undefined };
+}
+
+function votingMethods(
+  replica: VotingBackend,
+  { access, etcd, operations, connectToGroup }: StoreMethodsOptions,
+): StoreMethods {
+  const { memoryPlan } = replica;
   const router =
-    etcd &&
-    replica.group &&
-    connectToGroup &&
-    new Router(replica.group, connectToGroup, new CopyMemory(memoryPlan, etcd.clock));
+    connectToGroup && new Router(replica.group, connectToGroup, new CopyMemory(memoryPlan, etcd.clock));
   const queries = router && new GroupQueries(router, (query, signal) => execute(query, signal));
   const groups = queries && new LinkedGroups(replica, queries);
   const tasks = taskRunner(replica, groups);
   const methods = [
     ...keyValueMethods(replica, tasks, operations),
-    ...adminMethods(replica, etcd && new BackupTurns(etcd.clock, memoryPlan)),
+    ...adminMethods(replica, new BackupTurns(etcd.clock, memoryPlan)),
   ];
-  if (etcd === undefined) return { methods, peerMethods: [], watches: undefined };
 
   const { clock, random } = etcd;
   const watchSettings = {
@@ -101,7 +99,7 @@ export function storeMethods({
     auth: new AuthApi(replica, access, tasks, router),
   };
   methods.push(importMethod(replica), ...etcdMethods(replica, services, etcd));
-  if (replica.group) methods.push(...quotaMethods(tasks, replica.group, queries));
+  methods.push(...quotaMethods(tasks, replica.group, queries));
   if (!queries || !groups || !routedFeed) return { methods, peerMethods: [], watches };
 
   const { local } = queries;

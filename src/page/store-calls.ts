@@ -122,6 +122,7 @@ export class StoreCalls {
   /** Reads the local state, so that keys can be seen without a majority. */
   readonly read = (body: unknown, request: IncomingMessage): StoreView => {
     const { replica } = this;
+    const group = replica.voting?.group;
     const rights = this.rightsOf(request);
     this.#checkCopyAccess(request);
     return {
@@ -129,7 +130,7 @@ export class StoreCalls {
         replica.leaseRemainingMs(id),
       ),
       replica: replica.identity.replica,
-      group: replica.group?.hasLanes && !replica.group.isUnjoined ? replica.group.number : undefined,
+      group: group?.hasLanes && !group.isUnjoined ? group.number : undefined,
       writeObstacle: this.#writeObstacle(rights, request)?.message ?? '',
     };
   };

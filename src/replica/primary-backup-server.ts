@@ -163,7 +163,8 @@ export class PrimaryBackupServer implements ServiceBackend {
   administration = initialAdministration;
   readonly requestLimits = defaultRequestLimits;
   readonly space = { limits: undefined, members: [], fullDisks: [] };
-  readonly memberOperations = undefined;
+  readonly voting = undefined;
+  readonly memoryPlan = ampleMemory;
   readonly stateChanged = new Listeners<[]>();
   readonly hasLeader = false;
   readonly electionTimeoutMs = Infinity;

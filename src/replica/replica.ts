@@ -119,6 +119,10 @@ export class Replica<Opened extends Engine = Engine> {
     return this.#parts.admission.awaitsFounders;
   }
 
+  get voting(): this {
+    return this;
+  }
+
   get identity(): BackendIdentity {
     const { clusterId, me } = this.registry;
     return {

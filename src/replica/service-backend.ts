@@ -38,30 +38,19 @@ export interface Space {
 
 /** The part of a replica that the API uses, for every engine. */
 export interface ServiceBackend {
+  /** The same replica with its further members; undefined for `primary-backup`. */
+  readonly voting: VotingBackend | undefined;
   readonly frontend: Frontend;
   readonly queue: RequestQueue;
-  /** Absent if the engine takes no account of its heap. */
-  readonly memoryPlan?: MemoryPlan;
+  readonly memoryPlan: MemoryPlan;
   /** The state in chunks; includes every write that completed before this call. @throws LogError */
   save(signal: CancelSignal): AsyncIterable<TransferChunk>;
-  /** As `save`, for other formats. This and the next six are absent if the engine has no etcd API. */
-  stateToSave?(signal: CancelSignal): Promise<StateView>;
-  /** As `stateToSave`, but possibly without acknowledged writes, which it logs. Undefined if the replica has no usable state. */
-  localStateToSave?(): StateView | undefined;
-  readonly stateFile?: { defragment(): Promise<void> } | undefined;
-  readonly group?: LocalGroup;
-  readonly trail?: Trail | undefined;
-  readonly loggedIn?: Listeners<[Login]>;
-  readonly handover?: Pick<Handover, 'moveTo'>;
-  readonly helloProtocol?: Pick<HelloProtocol, 'lastHello' | 'exchanged'>;
   /** Cheap, unlike `status`. */
   readonly identity: BackendIdentity;
   /** The local state, which can be behind that of the cluster. */
   view(): ReadView;
   /** That of `view()`, which every call needs. */
   readonly administration: Administration;
-  /** False while a new member, or one that has lost its state, has less than the cluster had then. Absent without the etcd API. */
-  readonly hasState?: boolean;
   /** Emits in the turn in which the state has changed. */
   readonly stateChanged: Listeners<[]>;
   /** What is left of a lease by the clock of this replica; undefined if it knows no such lease. */
@@ -74,14 +63,32 @@ export interface ServiceBackend {
   readonly leaderAddress: string | undefined;
   /** Hash of the addresses of all members for clients, as far as they are known; 0 if clients cannot ask for them. */
   readonly membersHash: number;
-  readonly membership?: Membership;
-  /** Changes the members. Undefined for an engine whose view service names the servers. */
-  readonly memberOperations:
-    | Pick<MemberOperations, 'change' | 'promote' | 'begin' | 'announce' | 'reserve' | 'setPolicy'>
-    | undefined;
   readonly space: Space;
   readonly requestLimits: RequestLimits;
   /** Reported by the health service. */
   readonly serving: boolean;
   status(): ReplicaStatus;
+}
+
+/** A replica of `paxos` or `omnipaxos`. Only these have the etcd API, stored users, shards, and members that the log changes. */
+export interface VotingBackend extends ServiceBackend {
+  /** As `save`, for other formats. */
+  stateToSave(signal: CancelSignal): Promise<StateView>;
+  /** As `stateToSave`, but possibly without acknowledged writes, which it logs. Undefined if the replica has no usable state. */
+  localStateToSave(): StateView | undefined;
+  /** False while a new member, or one that has lost its state, has less than the cluster had then. */
+  readonly hasState: boolean;
+  /** Undefined without a data directory. */
+  readonly stateFile: { defragment(): Promise<void> } | undefined;
+  /** Undefined unless the replica keeps one. */
+  readonly trail: Trail | undefined;
+  readonly group: LocalGroup;
+  readonly loggedIn: Listeners<[Login]>;
+  readonly handover: Pick<Handover, 'moveTo'>;
+  readonly helloProtocol: Pick<HelloProtocol, 'lastHello' | 'exchanged'>;
+  readonly membership: Membership;
+  readonly memberOperations: Pick<
+    MemberOperations,
+    'change' | 'promote' | 'begin' | 'announce' | 'reserve' | 'setPolicy'
+  >;
 }

@@ -5,7 +5,7 @@ import { acceptingLaterRevisions, SimpleTokens, type Tokens } from '../api/acces
 import { authErrors } from '../api/etcd/errors.js';
 import { realClock } from '../nodejs/clock.js';
 import { realRandom } from '../nodejs/random.js';
-import type { ServiceBackend } from '../replica/service-backend.js';
+import type { ServiceBackend, VotingBackend } from '../replica/service-backend.js';
 import { isLoopback } from '../rpc/address.js';
 import { errorMessage } from '../runtime/errors.js';
 import type { ProtectionGaps } from '../state/protection.js';
@@ -23,15 +23,13 @@ const noTokens: Tokens = {
   verifier: () => () => undefined,
 };
 
-/** Returns undefined for an engine without users. */
-type TokensFor = (replica: ServiceBackend) => Tokens | undefined;
+type TokensFor = (replica: VotingBackend) => Tokens;
 
 /** @throws OptionsError */
 async function openTokens(setting: string, ttlMs: number): Promise<TokensFor> {
   if (setting === '') return () => noTokens;
   const [type, ...options] = setting.split(',');
-  if (type === 'simple')
-    return ({ loggedIn }) => loggedIn && new SimpleTokens(loggedIn, ttlMs, realClock, realRandom);
+  if (type === 'simple') return ({ loggedIn }) => new SimpleTokens(loggedIn, ttlMs, realClock, realRandom);
   if (type !== 'jwt') throw new OptionsError('the type of auth tokens must be simple or jwt');
   const jwt = await (await import('./jwt.js')).openJwt(options).catch((error: unknown) => {
     throw new OptionsError(`cannot use JWT for auth tokens: ${errorMessage(error)}`);
@@ -66,10 +64,10 @@ export async function openAccess(config: NodeConfig): Promise<AccessFor> {
   const file = access === undefined ? undefined : await openAccessFile(access, logger);
   const tokensFor = await openTokens(authToken, ttlMs);
   return (replica) => {
-    const tokens = replica.loggedIn && tokensFor(replica);
+    const { voting } = replica;
     return new AccessControl(
       file,
-      tokens && new StoredUsers(replica, tokens, new BcryptPasswords(bcryptCost)),
+      voting && new StoredUsers(voting, tokensFor(voting), new BcryptPasswords(bcryptCost)),
       config.etcdTrust?.namesUsers,
       replica,
       protectionGapsOf(config),

@@ -21,6 +21,7 @@ function replicaWithHeap(heapMebibytes: number) {
     view: () => new ReadView(undefined, realClock, budget),
     queue: new RequestQueue({ clock: realClock, memoryPlan: new MemoryPlan(heapMebibytes * 2 ** 20) }),
     administration: initialAdministration,
+    voting: undefined,
     requestLimits: defaultRequestLimits,
   });
   const context = { metadata: metadataOf({}), connection: {}, signal: new AbortController().signal };

@@ -61,6 +61,7 @@ export function serveFakeStore(
     leaderAddress: undefined,
     membersHash: 0,
     administration: initialAdministration,
+    voting: undefined,
     requestLimits: defaultRequestLimits,
   };
   // Without it, a clerk identifies the server by a Get, which tests would count.

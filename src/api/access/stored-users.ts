@@ -1,4 +1,4 @@
-import type { ServiceBackend } from '../../replica/service-backend.js';
+import type { VotingBackend } from '../../replica/service-backend.js';
 import { fromBinaryString, toBinaryString } from '../../runtime/bytes.js';
 import { grantsOf, type Auth } from '../../state/auth/auth.js';
 import type { Passwords } from './passwords.js';
@@ -15,10 +15,7 @@ export class StoredUsers {
   #known: { readonly auth: Auth; readonly users: Map<string, User> } | undefined;
 
   constructor(
-    readonly replica: Pick<
-      ServiceBackend,
-      'administration' | 'frontend' | 'hasLeader' | 'hasState' | 'trail'
-    >,
+    readonly replica: Pick<VotingBackend, 'administration' | 'frontend' | 'hasLeader' | 'hasState' | 'trail'>,
     readonly tokens: Tokens,
     readonly passwords: Passwords,
   ) {}

@@ -1,6 +1,6 @@
 import { ImportServiceService as service, type ApplyResponse } from '../../../gen/synod/admin/v1/admin.js';
 import { invalidArgument } from '../../replica/requests/call-errors.js';
-import type { ServiceBackend } from '../../replica/service-backend.js';
+import type { VotingBackend } from '../../replica/service-backend.js';
 import { CallError } from '../../rpc/call-error.js';
 import { parseField } from '../../rpc/decoding.js';
 import { hasChangedOver, isFencing, openRelays } from '../../state/messages/changeover.js';
@@ -36,16 +36,16 @@ function admitted(step: ImportStep, call: Call): ImportStep {
  * The log accepts `finish` without a fence, because a restore and the logs of earlier releases have such a step. From a client, it would
  * open the store beside an etcd that still accepts writes.
  */
-function lacksFence({ action }: ImportStep, replica: ServiceBackend): boolean {
+function lacksFence({ action }: ImportStep, replica: VotingBackend): boolean {
   if (action.kind !== 'finish') return false;
   const { administration } = replica.view();
   return !isFencing(administration) && !hasChangedOver(administration);
 }
 
-function stateOf(replica: ServiceBackend, call: Call): ApplyResponse {
+function stateOf(replica: VotingBackend, call: Call): ApplyResponse {
   const view = replica.view();
   const { administration } = view;
-  const membership = replica.membership ?? { replicas: [] };
+  const { membership } = replica;
   const relays = openRelays(administration, membership);
   const routed = administration.isImporting ? relays : membership.replicas.map(({ id }): number => id);
   const peers = relays.length === 0 ? [] : replica.status().peers;
@@ -70,7 +70,7 @@ function stateOf(replica: ServiceBackend, call: Call): ApplyResponse {
 }
 
 /** The method of `ImportService`. */
-export const importMethod = (replica: ServiceBackend): Method =>
+export const importMethod = (replica: VotingBackend): Method =>
   unary(service.apply, { permission: 'admin', waitsForLeader: true }, async ({ step: message }, context) => {
     const call = { ...context, waitsForLeader: context.clusterId === undefined };
     const step = message && parseField(() => importStepFromWire(message));

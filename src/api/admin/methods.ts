@@ -7,7 +7,7 @@ import { MembersServiceService as members } from '../../../gen/synod/members/v1/
 import { SnapshotServiceService as snapshots } from '../../../gen/synod/snapshot/v1/snapshot.js';
 import { joinAddressFromWire } from '../../replica/membership/join-wire.js';
 import { logCallError } from '../../replica/requests/call-errors.js';
-import type { ServiceBackend } from '../../replica/service-backend.js';
+import type { ServiceBackend, VotingBackend } from '../../replica/service-backend.js';
 import { replicaId, type ReplicaId } from '../../replicated-log/ids.js';
 import { chunkToWire } from '../../replicated-log/wire.js';
 import { CallError } from '../../rpc/call-error.js';
@@ -27,11 +27,11 @@ const checkedIds = (ids: readonly number[]): ReplicaId[] =>
 
 /** The methods of `SnapshotService` and `MembersService`. */
 export function adminMethods(
-  replica: Pick<ServiceBackend, 'save' | 'memberOperations' | 'administration'>,
+  replica: Pick<ServiceBackend, 'save' | 'voting' | 'administration'>,
   backups?: BackupTurns,
 ): Method[] {
-  const operations = (): NonNullable<ServiceBackend['memberOperations']> => {
-    if (replica.memberOperations !== undefined) return replica.memberOperations;
+  const operations = (): VotingBackend['memberOperations'] => {
+    if (replica.voting !== undefined) return replica.voting.memberOperations;
     throw new CallError({
       code: 'UNIMPLEMENTED',
       reason: 'NOT_AVAILABLE',

@@ -12,7 +12,7 @@ import { sessionIn } from './session-metadata.js';
 
 export type CalledReplica = Pick<
   ServiceBackend,
-  'frontend' | 'queue' | 'view' | 'administration' | 'requestLimits' | 'group'
+  'frontend' | 'queue' | 'view' | 'administration' | 'requestLimits' | 'voting'
 >;
 
 /** One call or stream on its way through the stages. It is also the origin of the requests that it makes to the replica. */

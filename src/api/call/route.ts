@@ -28,14 +28,14 @@ export function route(next: TaskStep): TaskStep {
     const { task, call } = attempt;
     const {
       administration: { sharding },
-      group,
+      voting,
     } = attempt.tasks.replica;
     if (sharding === undefined || (isForeign(call, attempt.tasks.replica) && task.kind !== 'renew'))
       return next(attempt);
     const ranges = rangesOf(task);
     const refusal = refusalOf(sharding, task, ranges, call);
     if (refusal !== undefined) return divert(attempt, refusal);
-    group?.sampler.add(ranges[0]?.key);
+    voting?.group.sampler.add(ranges[0]?.key);
     return next(attempt);
   };
   return (attempt) => {
@@ -64,8 +64,8 @@ export function route(next: TaskStep): TaskStep {
 }
 
 /** The replica rejects the requests for another cluster. */
-const isForeign = ({ clusterId }: Call, { group }: CalledReplica): boolean =>
-  clusterId !== undefined && clusterId !== group?.options.registry.clusterId;
+const isForeign = ({ clusterId }: Call, { voting }: CalledReplica): boolean =>
+  clusterId !== undefined && clusterId !== voting?.group.options.registry.clusterId;
 
 function usesSession(task: Task<unknown>, call: Call): boolean {
   if (task.kind !== 'text') return task.kind === 'change' && call.session !== undefined;
@@ -84,7 +84,7 @@ export function otherGroupOfSession(
   const isInRoot = relaysToRoot && call.clusterId === undefined;
   const group = call.sessionGroup ?? (isInRoot ? replica.administration.sharding?.rootClusterId : undefined);
   if (group === undefined || isForeign(call, replica)) return undefined;
-  return group === replica.group?.options.registry.clusterId ? undefined : group;
+  return group === replica.voting?.group.options.registry.clusterId ? undefined : group;
 }
 
 /** Returns undefined if the view can serve a read, and then limits it to the history that has moved with the keys. */

@@ -1,4 +1,4 @@
-import type { ServiceBackend } from '../../replica/service-backend.js';
+import type { VotingBackend } from '../../replica/service-backend.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import type { Clock } from '../../runtime/clock.js';
 import { isClosed } from '../../state/administration.js';
@@ -18,7 +18,7 @@ const shortestIntervalMs = 100;
 
 /** Compacts the history until the signal aborts. Every replica samples revisions, so a new leader continues at once. */
 export async function compactByPolicy(
-  replica: ServiceBackend,
+  replica: VotingBackend,
   policy: CompactionPolicy,
   clock: Clock,
   signal: CancelSignal,
@@ -34,7 +34,7 @@ export async function compactByPolicy(
     if (signal.aborted) return;
     const [view, nowMs] = [replica.view(), clock.now()];
     if (!view.isAvailable || isClosed(view.administration)) continue;
-    const step = replica.group?.hasLanes === true ? laneCount : 1;
+    const step = replica.group.hasLanes ? laneCount : 1;
     samples.push({ dueMs: nowMs + retentionMs, revision: view.revision - step * revisions });
     const revision = samples.findLast(({ dueMs }) => dueMs <= nowMs)?.revision ?? 0;
     samples = samples.filter(({ dueMs }) => dueMs > nowMs);

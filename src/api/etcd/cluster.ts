@@ -8,7 +8,7 @@ import type {
 import { addressFromWire } from '../../replica/membership/handshake-wire.js';
 import type { MemberListing } from '../../replica/membership/handshake.js';
 import { membersRefused, type VoterChange } from '../../replica/membership/operations.js';
-import type { ServiceBackend } from '../../replica/service-backend.js';
+import type { VotingBackend } from '../../replica/service-backend.js';
 import type { VotersStatus } from '../../replica/status.js';
 import type { Caller } from '../../replicated-log/authors-wire.js';
 import { addressOfUrl, schemeOfUrl, sortedUrls, urlWith } from '../../replicated-log/peer-urls.js';
@@ -16,7 +16,6 @@ import { CallError } from '../../rpc/call-error.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import { stateVersionOf } from '../../state/versions.js';
 import { listedVoters } from '../../replicated-log/listed-voters.js';
-import { notOffered } from '../call/errors.js';
 import { memberErrors } from './errors.js';
 import { Headers, memberNumber } from './header.js';
 
@@ -45,7 +44,7 @@ export class ClusterApi {
 
   constructor(
     private readonly backend: Pick<
-      ServiceBackend,
+      VotingBackend,
       'identity' | 'view' | 'status' | 'memberOperations' | 'helloProtocol' | 'membership'
     >,
     private readonly schemes: UrlSchemes,
@@ -70,7 +69,7 @@ export class ClusterApi {
       ...this.#placeAt(this.#unusedUrls(peerURLs)),
       becomesVoter: !isLearner,
     };
-    const id = await this.#operations.announce(announced, signal, caller);
+    const id = await this.backend.memberOperations.announce(announced, signal, caller);
     const answer = this.#answer();
     const added = memberNumber(this.backend.identity.clusterId, id);
     return { ...answer, member: answer.members.find(({ ID }) => ID === added) };
@@ -84,14 +83,18 @@ export class ClusterApi {
     const urls = this.#unusedUrls(peerURLs, ID);
     const { id } = this.#find(ID);
     this.#checkSchemes(urls);
-    await this.#operations.announce({ id, ...this.#placeAt(urls), becomesVoter: false }, signal, caller);
+    await this.backend.memberOperations.announce(
+      { id, ...this.#placeAt(urls), becomesVoter: false },
+      signal,
+      caller,
+    );
     return this.#answer();
   }
 
   async memberPromote({ ID }: Pick<Member, 'ID'>, signal: CancelSignal, caller?: Caller): Promise<Answer> {
     const { id, isLearner } = this.#find(ID);
     if (!isLearner) throw memberErrors.notLearner();
-    await this.#operations.promote(id, signal, caller);
+    await this.backend.memberOperations.promote(id, signal, caller);
     return this.#answer();
   }
 
@@ -112,14 +115,8 @@ export class ClusterApi {
   }
 
   async #change(change: VoterChange, signal: CancelSignal, caller?: Caller): Promise<Answer> {
-    await this.#operations.change(change, signal, caller);
+    await this.backend.memberOperations.change(change, signal, caller);
     return this.#answer();
-  }
-
-  get #operations(): NonNullable<ServiceBackend['memberOperations']> {
-    const { memberOperations } = this.backend;
-    if (memberOperations === undefined) throw notOffered('membership is managed by the view service');
-    return memberOperations;
   }
 
   /** @throws CallError if a URL is invalid, or a member other than `owner` has its address */
@@ -176,8 +173,8 @@ export class ClusterApi {
     const { clusterId, peers, voters } = this.backend.status();
     return peers.map(({ id, address, peerAddress, peerUrls = [peerAddress] }) => {
       const listed = [peerAddress, ...peerUrls].map((url) => this.listings?.get(addressOfUrl(url)));
-      const stored = this.backend.membership?.replicas.find((replica) => replica.id === id)?.listing;
-      const listing = this.backend.helloProtocol?.lastHello(id)?.listing ?? stored ?? listed.find(Boolean);
+      const stored = this.backend.membership.replicas.find((replica) => replica.id === id)?.listing;
+      const listing = this.backend.helloProtocol.lastHello(id)?.listing ?? stored ?? listed.find(Boolean);
       const { name = `replica-${id}`, clientUrls = [] } = listing ?? {};
       return {
         ID: memberNumber(clusterId, id),

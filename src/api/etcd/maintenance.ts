@@ -16,7 +16,7 @@ import {
   type StatusResponse,
 } from '../../../gen/etcdserverpb/rpc.js';
 import { noCompaction, type KeysHash } from '../../etcd-data/messages.js';
-import type { ServiceBackend } from '../../replica/service-backend.js';
+import type { VotingBackend } from '../../replica/service-backend.js';
 import type { ReplicaStatus } from '../../replica/status.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import { Hasher } from '../../runtime/hash.js';
@@ -88,7 +88,7 @@ export class MaintenanceApi {
 
   constructor(
     private readonly backend: Pick<
-      ServiceBackend,
+      VotingBackend,
       'identity' | 'view' | 'status' | 'space' | 'serving' | 'handover' | 'stateFile'
     >,
   ) {
@@ -165,14 +165,12 @@ export class MaintenanceApi {
 
   async moveLeader({ targetID }: MoveLeaderRequest, signal: CancelSignal): Promise<MoveLeaderResponse> {
     const status = this.backend.status();
-    const { handover } = this.backend;
     const target = status.peers.find(({ id }) => memberNumber(status.clusterId, id) === targetID);
     if (target === undefined || isLearner(status.voters, target.id)) throw memberErrors.badTransferee();
     if (target.id === leaderOf(status)) return { header: undefined };
-    if (status.leader === undefined || handover === undefined)
-      throw notOffered(`the engine ${status.engine} has no leader to move`);
+    if (status.leader === undefined) throw notOffered(`the engine ${status.engine} has no leader to move`);
     if (status.leader.replica !== status.id) throw memberErrors.notLeader();
-    if (!(await handover.moveTo(target.id, signal))) throw memberErrors.slowTransfer();
+    if (!(await this.backend.handover.moveTo(target.id, signal))) throw memberErrors.slowTransfer();
     return { header: undefined };
   }
 

@@ -5,10 +5,9 @@ import {
 } from '../../../gen/etcdserverpb/rpc.js';
 import { ElectionService as electionService } from '../../../gen/v3electionpb/v3election.js';
 import { LockService as lockService } from '../../../gen/v3lockpb/v3lock.js';
-import type { ServiceBackend } from '../../replica/service-backend.js';
+import type { VotingBackend } from '../../replica/service-backend.js';
 import { Cancellation } from '../../runtime/cancellation.js';
 import type { Clock } from '../../runtime/clock.js';
-import { ampleMemory } from '../../runtime/memory-plan.js';
 import type { Random } from '../../runtime/random.js';
 import { defaultRequestLimits } from '../../state/limits.js';
 import type { Transaction } from '../../state/mvcc/transaction.js';
@@ -63,7 +62,7 @@ export interface EtcdServices {
 const messageMarginBytes = 512 * 1024;
 
 export function etcdMethods(
-  replica: ServiceBackend,
+  replica: VotingBackend,
   services: EtcdServices,
   settings: EtcdSettings,
 ): Method[] {
@@ -110,7 +109,7 @@ function keyMethods({ tasks, keyValues: kv }: EtcdServices, traits: Traits): Met
   ];
 }
 
-function watchMethod(replica: ServiceBackend, { tasks, watches }: EtcdServices, traits: Traits): Method {
+function watchMethod(replica: VotingBackend, { tasks, watches }: EtcdServices, traits: Traits): Method {
   const closure = new Closure(replica, isClosedTo);
   return duplex(
     {
@@ -160,13 +159,13 @@ const leaseMethods = ({ leases }: EtcdServices, traits: Traits): Method[] => [
 const uncancelled = (call: Call): Call => ({ ...call, signal: new Cancellation(), requestId: undefined });
 
 function lockMethods(
-  replica: ServiceBackend,
+  replica: VotingBackend,
   { leases, lockKeys }: EtcdServices,
   traits: Traits,
   clock: Clock,
 ): Method[] {
-  const closing = replica.group?.options.closing ?? new Cancellation();
-  const cleanupBytes = (replica.memoryPlan ?? ampleMemory).bytesFor('lockCleanup');
+  const { closing } = replica.group.options;
+  const cleanupBytes = replica.memoryPlan.bytesFor('lockCleanup');
   const queue = new LockQueue(lockKeys, new LockCleanup(clock, closing, cleanupBytes));
   const locks = new LockApi(replica, queue, leases);
   const elections = new ElectionApi(replica, queue, leases);

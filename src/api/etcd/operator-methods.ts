@@ -3,7 +3,7 @@ import {
   MaintenanceService as maintenanceService,
 } from '../../../gen/etcdserverpb/rpc.js';
 import { logCallError } from '../../replica/requests/call-errors.js';
-import type { ServiceBackend } from '../../replica/service-backend.js';
+import type { VotingBackend } from '../../replica/service-backend.js';
 import type { Clock } from '../../runtime/clock.js';
 import { BackupTurns } from '../admin/backup-turns.js';
 import { barrier, frontendFor, rightsOf, type Call, type CalledReplica } from '../call/call.js';
@@ -21,7 +21,7 @@ const snapshotCodec = { ...maintenanceService.snapshot, responseSerialize: encod
 
 /** The methods of the etcd API that use no keys. */
 export function operatorMethods(
-  replica: ServiceBackend,
+  replica: VotingBackend,
 
   { schemes, listings, clock }: MemberSettings & { readonly clock: Clock },
   traits: Omit<Traits, 'permission'>,

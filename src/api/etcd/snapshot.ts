@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import type { SnapshotResponse } from '../../../gen/etcdserverpb/rpc.js';
 import { etcdFile } from '../../etcd-data/export.js';
-import type { ServiceBackend } from '../../replica/service-backend.js';
+import type { VotingBackend } from '../../replica/service-backend.js';
 import type { TransferChunk } from '../../replica/snapshots/transfer.js';
 import { LogError } from '../../replicated-log/errors.js';
 import { bufferOf } from '../../runtime/bytes.js';
@@ -14,7 +14,7 @@ import { hashPadding } from '../../storage/snapshots/format.js';
 import { closedToClients } from '../call/errors.js';
 import { apiVersion } from './maintenance.js';
 
-type Source = Pick<ServiceBackend, 'save' | 'stateToSave' | 'localStateToSave'>;
+type Source = Pick<VotingBackend, 'save' | 'stateToSave' | 'localStateToSave'>;
 
 /** Outlasts an election, and ends before the 5 s that scripts often give etcdctl. */
 const barrierLimitMs = 3000;
@@ -35,7 +35,7 @@ export async function* etcdSnapshot(
   clock: Clock,
 ): AsyncGenerator<SnapshotResponse> {
   const state = await latestState(replica, signal, clock);
-  if (state?.store.versions === undefined) {
+  if (state.store.versions === undefined) {
     yield* ownSnapshot(replica.save(signal));
     return;
   }
@@ -48,11 +48,7 @@ export async function* etcdSnapshot(
  * The state with every acknowledged write, or the local one if no majority confirms it in time. etcd always sends its local state, and its
  * runbooks rely on that to save the last member of a cluster. @throws LogError
  */
-async function latestState(
-  replica: Source,
-  signal: CancelSignal,
-  clock: Clock,
-): Promise<StateView | undefined> {
+async function latestState(replica: Source, signal: CancelSignal, clock: Clock): Promise<StateView> {
   const waiting = new Cancellation();
   const giveUp = (): void => waiting.abort();
   const timer = clock.timer(barrierLimitMs, giveUp);
@@ -60,12 +56,12 @@ async function latestState(
   try {
     for (;;) {
       try {
-        return await replica.stateToSave?.(waiting);
+        return await replica.stateToSave(waiting);
       } catch (error) {
         if (!(error instanceof LogError) || error.failure.kind === 'closed') throw error;
         if (!waiting.aborted) await clock.sleep(retryMs, waiting);
         if (!waiting.aborted) continue;
-        const local = signal.aborted ? undefined : replica.localStateToSave?.();
+        const local = signal.aborted ? undefined : replica.localStateToSave();
         if (local === undefined) throw error;
         return local;
       }

@@ -11,7 +11,7 @@ export async function describe(
   call: Call,
 ): Promise<DescribeResponse> {
   await barrier(call, replica);
-  const { group } = replica;
+  const group = replica.voting?.group;
   // An engine without groups has no etcd API.
   if (group === undefined) return { stateVersion: 0, historyId: '', group: 0 };
   const { state } = group.options;

@@ -9,7 +9,7 @@ import {
   type ListChangesRequest,
   type Revisions,
 } from '../../../gen/synod/trail/v1/trail.js';
-import type { ServiceBackend } from '../../replica/service-backend.js';
+import type { VotingBackend } from '../../replica/service-backend.js';
 import { CallError } from '../../rpc/call-error.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import { mapOf } from '../../state/shards/map-versions.js';
@@ -25,7 +25,7 @@ const contactLimitMs = 2000;
 
 /** Executes a query on the trail of this member. The response is empty without a trail. */
 export async function searchOwnTrail(
-  { trail, frontend }: ServiceBackend,
+  { trail, frontend }: VotingBackend,
   query: Extract<Query, { $case: 'trailChanges' | 'trailTime' }>,
   signal: CancelSignal,
 ): Promise<Uint8Array> {

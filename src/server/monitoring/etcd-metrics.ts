@@ -12,7 +12,7 @@ import type { LogTimes } from './log-times.js';
 import type { PeerCounters } from './peer-counters.js';
 
 export interface EtcdMetricSources {
-  readonly replica: Pick<ServiceBackend, 'status' | 'trail' | 'view' | 'space' | 'group' | 'queue'>;
+  readonly replica: Pick<ServiceBackend, 'status' | 'view' | 'space' | 'queue' | 'voting'>;
   readonly calls: CallCounters;
   readonly times: LogTimes;
   readonly commits: CommitTimes;

@@ -35,20 +35,21 @@ export async function metricsPage(
 ): Promise<{ readonly type: string; readonly text: string }> {
   const status = sources.replica.status();
   const view = sources.replica.view();
+  const { trail, group } = sources.replica.voting ?? {};
   const labelOf = sources.showsPrefixes ? prefixLabel : hiddenLabels(view.administration.quotas);
   const families = [
     ...callMetrics(sources.calls),
     ...logMetrics(status, sources.times),
     ...queueMetrics(sources.replica.queue, labelOf),
-    ...trailMetrics(sources.replica.trail),
+    ...trailMetrics(trail),
     ...clusterMetrics(status),
     ...stateMetrics(status, view.isAvailable ? view : undefined, sources.watches),
     ...quotaMetrics(sources.replica.space, view),
-    ...prefixQuotaMetrics(sources.replica.group?.options.state, labelOf),
+    ...prefixQuotaMetrics(group?.options.state, labelOf),
     ...diskMetrics(status, sources),
     certificateMetric(sources),
     ...backupMetrics(sources),
-    ...shardMetrics(sources.replica.group, sources.feed?.heldMs),
+    ...shardMetrics(group, sources.feed?.heldMs),
     ...trialMetrics(view.administration),
     ...processMetrics(status),
     ...etcdMetrics(status, sources),

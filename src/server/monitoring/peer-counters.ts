@@ -10,7 +10,7 @@ export class PeerCounters {
   #round = 0;
 
   constructor(private readonly replica: ServiceBackend) {
-    replica.helloProtocol?.exchanged.add((peer, roundTripMs) => {
+    replica.voting?.helloProtocol.exchanged.add((peer, roundTripMs) => {
       if (roundTripMs === undefined) this.of(peer).failures += 1;
       else this.of(peer).roundTripsMs.record(roundTripMs);
       if (replica.identity.round !== this.#round) this.#observeLeader();

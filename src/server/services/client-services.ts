@@ -15,7 +15,6 @@ import type { HandlerHooks } from '../../rpc/handlers.js';
 import { metadataOf } from '../../rpc/metadata.js';
 import type { Server } from '../../rpc/server.js';
 import type { Logger } from '../../runtime/logger.js';
-import { ampleMemory } from '../../runtime/memory-plan.js';
 import type { ListenerTls } from '../../tls/listener.js';
 import type { Monitoring } from '../monitoring/monitoring.js';
 import { PeerCounters } from '../monitoring/peer-counters.js';
@@ -90,7 +89,7 @@ export async function serveClientServices(
   tls: Pick<ReplicaTls, 'clients' | 'peers'>,
   pageSetting: PageSetting & { readonly metricsServer?: Server; readonly connectToGroup?: ConnectToGroup },
 ): Promise<Health> {
-  const { engine, peerAddress } = replica.status();
+  const { peerAddress } = replica.status();
   const { calls } = monitoring;
   const tracing = await monitoring.startTracing(peerAddress);
   server.observeCalls(monitoring.observerFor);
@@ -98,17 +97,14 @@ export async function serveClientServices(
   const { methods, peerMethods, watches, feed } = storeMethods({
     connectToGroup: pageSetting.connectToGroup,
     ...{ replica, access, operations: calls.addPipeline(pipelineMethod.path) },
-    etcd:
-      engine === 'primary-backup'
-        ? undefined
-        : {
-            clock: realClock,
-            random: realRandom,
-            schemes,
-            listings,
-            watches: watchSettings,
-            maxRequestBytes,
-          },
+    etcd: {
+      clock: realClock,
+      random: realRandom,
+      schemes,
+      listings,
+      watches: watchSettings,
+      maxRequestBytes,
+    },
   });
   const table = mount(server, methods, {
     ...handlerHooks(logger),
@@ -126,7 +122,7 @@ export async function serveClientServices(
     descriptors: await loadDescriptors(),
     access,
     clock: realClock,
-    memoryPlan: replica.memoryPlan ?? ampleMemory,
+    memoryPlan: replica.memoryPlan,
     onFailure: (error) => handlerHooks(logger).onFailure?.(error),
   });
   const peers = new PeerCounters(replica);

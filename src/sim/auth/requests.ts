@@ -122,7 +122,7 @@ export function traceIn(replica: ServiceBackend): string | undefined {
   if (replica.space.limits?.alarms.includes(String(number)) === true) return 'an alarm';
   if (mapOf(sharding).rules.some(({ prefix }) => prefix === name)) return 'a rule for shards';
   if (table?.entries.some(({ prefix }) => prefix === name) === true) return 'a quota';
-  const membership = replica.group?.options.state.membership;
+  const membership = replica.voting?.membership;
   if (membership?.replaceAfterMs === number * 1000) return 'a policy for members';
   return membership?.replicas.some((member) => member.address === address) === true ? 'a member' : undefined;
 }

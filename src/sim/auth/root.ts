@@ -85,7 +85,8 @@ export class Root {
   }
 
   get #areAllProtected(): boolean {
-    const groups = this.#home.find(({ callee }) => callee())?.api().replica.group?.sharding?.map?.groups;
+    const groups = this.#home.find(({ callee }) => callee())?.api().replica.voting?.group.sharding
+      ?.map?.groups;
     return (groups ?? []).every(({ clusterId }) => this.#stranger.isProtected(clusterId));
   }
 }

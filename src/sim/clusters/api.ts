@@ -8,7 +8,7 @@ import type { Tokens } from '../../api/access/tokens.js';
 import type { ConnectToGroup } from '../../api/shards/links.js';
 import { storeMethods } from '../../api/store-methods.js';
 import { MethodTable, type Stub } from '../../api/table.js';
-import type { ServiceBackend } from '../../replica/service-backend.js';
+import type { ServiceBackend, VotingBackend } from '../../replica/service-backend.js';
 import type { Clock } from '../../runtime/clock.js';
 import type { Random } from '../../runtime/random.js';
 import { withPrefix, type KeyRange } from '../../state/mvcc/key-range.js';
@@ -32,7 +32,7 @@ const policy = new Policy([
 const byFile = new AccessControl({ policy, watch: () => undefined, close: () => undefined });
 
 /** As with a certificate, the name of a user identifies it without a login. */
-function byStoredUsers(replica: ServiceBackend): AccessControl {
+function byStoredUsers(replica: VotingBackend): AccessControl {
   const tokens: Tokens = {
     areBoundToRevision: false,
     issue: ({ user }) => Promise.resolve(user),
@@ -82,15 +82,14 @@ export class SimulatedApi {
 
   constructor(
     readonly replica: ServiceBackend,
-    hasEtcd: boolean,
     private readonly clock: Clock,
     private readonly random: Random,
     connectToGroup?: ConnectToGroup,
     enablesAuth = false,
   ) {
-    const access = enablesAuth ? byStoredUsers(replica) : byFile;
+    const access = enablesAuth && replica.voting ? byStoredUsers(replica.voting) : byFile;
     const schemes = { clients: 'http', peers: 'http' } as const;
-    const etcd = hasEtcd ? { clock, random, schemes, watches, toleratedTimeouts } : undefined;
+    const etcd = { clock, random, schemes, watches, toleratedTimeouts };
     const { methods, peerMethods } = storeMethods({ replica, access, etcd, connectToGroup });
     this.table = new ObservedTable([...methods, ...peerMethods], access);
   }

@@ -50,7 +50,7 @@ export class PrimaryBackupHost {
   }
 
   onStarted(server: PrimaryBackupServer, process: SimulatedProcess, random: Random): void {
-    this.#started = { server, process, api: new SimulatedApi(server, false, process.clock, random) };
+    this.#started = { server, process, api: new SimulatedApi(server, process.clock, random) };
   }
 
   /** The server has executed commands or confirmed reads as the primary. */

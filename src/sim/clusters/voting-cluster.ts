@@ -114,7 +114,7 @@ export class VotingCluster implements SimulatedCluster, Operator {
           const random = this.#simulation.randomFor(`store of ${process.name}`);
           const connect = this.#options.group?.connectFrom(machine.host, process);
           const { enablesAuth, sentWrites } = this.#options;
-          const api = new SimulatedApi(running.replica, true, process.clock, random, connect, enablesAuth);
+          const api = new SimulatedApi(running.replica, process.clock, random, connect, enablesAuth);
           api.table.onRequest = sentWrites?.onRequest;
           host.running = { ...running, process, api };
           // Without its directory, a replica begins with a state that the cluster never had.

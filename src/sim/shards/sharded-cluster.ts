@@ -126,7 +126,7 @@ export class ShardedCluster implements SimulatedCluster, Activity {
     const [root = [], ...others] = this.#groups.map((group) => group.clientEnds(host, process, first));
     const joined = others.flat().map((ends): ClientEnds => ({
       ...ends,
-      callee: () => (ends.callee() && ends.api().replica.group?.sharding ? ends.callee() : undefined),
+      callee: () => (ends.callee() && ends.api().replica.voting?.group.sharding ? ends.callee() : undefined),
     }));
     return [...root.slice(0, 1), ...joined, ...root.slice(1)];
   }

@@ -27,6 +27,8 @@ describe('the Maintenance service', () => {
       identity: store.identity,
       space: { limits: undefined, members: [1, 2, 3], fullDisks: [2] },
       serving: false,
+      stateFile: undefined,
+      handover: { moveTo: () => Promise.resolve(false) },
       view: () => store.view(),
       status: () => ({ ...inMemory, ...changes }) as unknown as ReplicaStatus,
     });

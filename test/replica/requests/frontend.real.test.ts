@@ -28,6 +28,7 @@ const view = () => new ReadView(undefined, realClock);
 /** A frontend on a log that answers each command with the output of `answer`. */
 const frontendOn = (answer: (command: Command) => Result | LogError): CalledReplica => ({
   administration: initialAdministration,
+  voting: undefined,
   requestLimits: defaultRequestLimits,
   view,
   queue: new RequestQueue({ clock: realClock }),
