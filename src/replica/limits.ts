@@ -130,7 +130,7 @@ async function proposeIfDue(options: LimitsOptions, own: LimitsProposal): Promis
   const command = dueCommand(options, own);
   if (command === undefined) return;
   const isChange = !isUnset(state);
-  await log.propose(encodeCommand(command), closing);
+  await log.propose({ command: encodeCommand(command), signal: closing });
   if (!isChange) return;
   const { quotaBytes, historyBytes, requests = defaultRequestLimits } = state.limits ?? command;
   settings.logger.info('limits-changed', 'changed the limits of the cluster', {

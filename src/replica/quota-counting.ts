@@ -37,7 +37,7 @@ async function proposePage({ settings, state, log, closing }: CountingOptions): 
     new SliceBudget(settings.sliceLimits ?? defaultSliceLimits),
   );
   const end = await new TimeSlices(settings.clock).complete(search);
-  await log.propose(encodeCommand({ kind: 'count-prefix', prefix, end }), closing);
+  await log.propose({ command: encodeCommand({ kind: 'count-prefix', prefix, end }), signal: closing });
 }
 
 /** Counts the prefixes of new quotas; see state/quotas/meter.ts. Only one page is in the log at a time, so other writes wait little. */

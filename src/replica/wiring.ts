@@ -346,7 +346,7 @@ function newLeaseExpiry(core: Core, pendingRenewals: PendingRenewals): LeaseExpi
     stateChanged: state.changed,
     isHeld: (lease) =>
       firstRevision.isPending || isClosed(state.administration) || isHeld(state.administration, lease),
-    propose: (command) => log.propose(encodeCommand(command), closing),
+    propose: (command) => log.propose({ command: encodeCommand(command), signal: closing }),
     precedence: core.precedence,
     isServing: core.participation.participates,
     log,

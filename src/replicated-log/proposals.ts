@@ -6,7 +6,7 @@ import { LogError, type LogFailure } from './errors.js';
 import type { Slot } from './ids.js';
 import { limits } from './limits.js';
 import type { CommandObserver, LogObserver } from './observer.js';
-import type { Stamp } from './replicated-log.js';
+import type { Stamp, ProposedCommand } from './replicated-log.js';
 
 /** Each batch leaves this much room for its stamp. */
 const stampLimitBytes = 64;
@@ -18,7 +18,7 @@ export interface Proposal<Result> {
   readonly caller?: Caller | undefined;
   isQueued: boolean;
   observer: CommandObserver | undefined;
-  /** See `ReplicatedLog.propose`; 0 once the proposal is settled. */
+  /** See `ProposedCommand`; 0 once the proposal is settled. */
   outcomeWaitMs: number;
   readonly settle: (outcome: { readonly result: Result } | { readonly failure: LogFailure }) => void;
 }
@@ -117,12 +117,8 @@ export class ProposalQueue<Result> {
  */
 export function submit<Result>(
   queue: ProposalQueue<Result>,
-  command: Uint8Array,
-  signal: CancelSignal,
+  { command, signal, outcomeWaitMs = 0, stamp, caller }: ProposedCommand,
   onAnswer: () => void,
-  outcomeWaitMs = 0,
-  stamp?: Stamp,
-  caller?: Caller,
 ): Promise<Result> {
   return new Promise((resolve, reject) => {
     if (signal.aborted) throw new LogError({ kind: 'cancelled' });

@@ -25,6 +25,20 @@ export interface LogStatus {
  */
 export type Stamp = (command: Uint8Array) => Uint8Array;
 
+export interface ProposedCommand {
+  readonly command: Uint8Array;
+  /** Ends the wait. A command that has left the queue may still execute. */
+  readonly signal: CancelSignal;
+  /**
+   * How long a command that was sent to a leader waits for its outcome if that leader is lost. By default it waits only for an election,
+   * which suits a caller that can retry at another replica.
+   */
+  readonly outcomeWaitMs?: number;
+  readonly stamp?: Stamp | undefined;
+  /** Default: this replica. */
+  readonly caller?: Caller | undefined;
+}
+
 export interface OpenSlot {
   readonly slot: Slot;
   readonly promised: string;
@@ -37,21 +51,8 @@ export interface OpenSlot {
  * contract.
  */
 export interface ReplicatedLog<Result> {
-  /**
-   * Proposes a command and resolves with the result of its first apply. Aborting `signal` ends the wait; a proposed
-   * command may still execute.
-   * @param outcomeWaitMs how long a command that was sent to a leader waits for its outcome if that leader is lost. By default it waits
-   * only for an election, which suits a caller that can retry at another replica
-   * @param caller default: this replica
-   * @throws LogError
-   */
-  propose(
-    command: Uint8Array,
-    signal: CancelSignal,
-    outcomeWaitMs?: number,
-    stamp?: Stamp,
-    caller?: Caller,
-  ): Promise<Result>;
+  /** Proposes a command and resolves with the result of its first apply. @throws LogError */
+  propose(proposed: ProposedCommand): Promise<Result>;
   /** The highest slot that this replica has voted for or knows decided. `Hello` reports it to peers. */
   readonly lastSlot: Slot | undefined;
   /** The highest applied slot. */

@@ -9,7 +9,7 @@ describe('submit', () => {
   it('does not queue a command whose signal has already aborted', async () => {
     const queue = new ProposalQueue<string>();
     const { failure } = await rejection(
-      submit(queue, valueOf('late'), AbortSignal.abort(), () => undefined),
+      submit(queue, { command: valueOf('late'), signal: AbortSignal.abort() }, () => undefined),
       LogError,
     );
     expect(failure).to.deep.equal({ kind: 'cancelled' });
@@ -20,7 +20,11 @@ describe('submit', () => {
     const queue = new ProposalQueue<string>();
     const caller = new AbortController();
     let answers = 0;
-    const answer = submit(queue, valueOf('command'), caller.signal, () => (answers += 1));
+    const answer = submit(
+      queue,
+      { command: valueOf('command'), signal: caller.signal },
+      () => (answers += 1),
+    );
     const [proposal] = queue.takeBatch();
     proposal?.settle({ result: 'done' });
     expect(getEventListeners(caller.signal, 'abort')).to.deep.equal([]);

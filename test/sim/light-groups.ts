@@ -10,6 +10,7 @@ import {
   type ApplyIn,
   type LocalGroupOptions,
 } from '../../src/replica/shards/local-group.js';
+import type { ProposedCommand } from '../../src/replicated-log/replicated-log.js';
 import { Cancellation } from '../../src/runtime/cancellation.js';
 import { silentLogger } from '../../src/runtime/logger.js';
 import { seededRandom } from '../../src/runtime/random.js';
@@ -138,7 +139,7 @@ export class LightGroups {
   #newGroup() {
     const [clock, clusterId] = [this.#clock, `group-${this.groups.length + 1}`];
     const state = new KeyValueStateMachine({ sessionParameters: defaultSessionParameters });
-    const propose = (command: Uint8Array) =>
+    const propose = ({ command }: ProposedCommand) =>
       clock.sleep(commitMs).then(() => state.apply((state.applied ?? -1) + 1, [command])[0]);
     const error = (...details: unknown[]) => {
       throw new Error(JSON.stringify(details));

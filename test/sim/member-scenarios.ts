@@ -145,7 +145,7 @@ async function returnAmongStrangers(engine: EngineName, seed: number): Promise<v
   // Bypasses the checks: they accept this change only until replica 3 counts as silent.
   const [add, remove] = [[idOn(cluster, 4), idOn(cluster, 5)], [1, 2].map(replicaId)];
   const command = encodeCommand({ kind: 'change-members', epoch: 1, add, remove });
-  await cluster.run(cluster.replica(1).engine.log.propose(command, never));
+  await cluster.run(cluster.replica(1).engine.log.propose({ command, signal: never }));
   await settled(cluster, 4, latestEpoch(cluster.replica(1).membership));
   for (const machine of [1, 2, 5]) cluster.crash(machine);
   cluster.boot(3);

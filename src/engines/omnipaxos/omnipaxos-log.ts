@@ -7,14 +7,18 @@
  * The votes of that turn are on their way to the disk by then, so they do not wait for the state machine.
  */
 import { ApplyLoop } from '../../replicated-log/apply-loop.js';
-import type { Caller } from '../../replicated-log/authors-wire.js';
 import { formatBallot } from '../../replicated-log/ballot.js';
 import { BatchFactory, type BatchTime } from '../../replicated-log/batch.js';
 import { LogError, noSpace, type LogFailure } from '../../replicated-log/errors.js';
 import type { ReplicaId, Slot } from '../../replicated-log/ids.js';
 import type { LogObserver } from '../../replicated-log/observer.js';
 import { InflightBatches, ProposalQueue, submit } from '../../replicated-log/proposals.js';
-import type { LogStatus, OpenSlot, ReplicatedLog, Stamp } from '../../replicated-log/replicated-log.js';
+import type {
+  LogStatus,
+  OpenSlot,
+  ReplicatedLog,
+  ProposedCommand,
+} from '../../replicated-log/replicated-log.js';
 import type { StateMachine } from '../../replicated-log/state-machine.js';
 import { encodeBatch } from '../../replicated-log/wire.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
@@ -141,24 +145,10 @@ export class OmnipaxosLog<Result> implements ReplicatedLog<Result> {
     return (kind === 'leading' || kind === 'following') && !this.#isLeaderOverdue;
   }
 
-  propose(
-    command: Uint8Array,
-    signal: CancelSignal,
-    outcomeWaitMs = 0,
-    stamp?: Stamp,
-    caller?: Caller,
-  ): Promise<Result> {
+  propose(proposed: ProposedCommand): Promise<Result> {
     const refusal = this.#refusal();
     if (refusal !== undefined) return Promise.reject(new LogError(refusal));
-    const result = submit(
-      this.#queue,
-      command,
-      signal,
-      () => this.#trace?.('reply-settled', {}),
-      outcomeWaitMs,
-      stamp,
-      caller,
-    );
+    const result = submit(this.#queue, proposed, () => this.#trace?.('reply-settled', {}));
     this.#flushSoon();
     return result;
   }

@@ -1,5 +1,4 @@
 import { ApplyLoop } from '../../replicated-log/apply-loop.js';
-import type { Caller } from '../../replicated-log/authors-wire.js';
 import { formatBallot } from '../../replicated-log/ballot.js';
 import { BatchFactory, type BatchTime, sameIdentity, type Batch } from '../../replicated-log/batch.js';
 import { LogError, noSpace, type LogFailure } from '../../replicated-log/errors.js';
@@ -7,7 +6,7 @@ import type { ReplicaId, Slot } from '../../replicated-log/ids.js';
 import { limits } from '../../replicated-log/limits.js';
 import type { LogObserver } from '../../replicated-log/observer.js';
 import { InflightBatches, ProposalQueue, submit } from '../../replicated-log/proposals.js';
-import type { LogStatus, ReplicatedLog, Stamp } from '../../replicated-log/replicated-log.js';
+import type { LogStatus, ReplicatedLog, ProposedCommand } from '../../replicated-log/replicated-log.js';
 import type { StateMachine } from '../../replicated-log/state-machine.js';
 import { decodeBatch, encodeBatch } from '../../replicated-log/wire.js';
 import { Cancellation, type CancelSignal } from '../../runtime/cancellation.js';
@@ -173,24 +172,10 @@ export class PaxosLog<Result> implements ReplicatedLog<Result> {
     await this.#loop.replay();
   }
 
-  propose(
-    command: Uint8Array,
-    signal: CancelSignal,
-    outcomeWaitMs = 0,
-    stamp?: Stamp,
-    caller?: Caller,
-  ): Promise<Result> {
+  propose(proposed: ProposedCommand): Promise<Result> {
     const refusal = this.#refusal();
     if (refusal !== undefined) return Promise.reject(new LogError(refusal));
-    const result = submit(
-      this.#queue,
-      command,
-      signal,
-      () => this.#trace('reply-settled', {}),
-      outcomeWaitMs,
-      stamp,
-      caller,
-    );
+    const result = submit(this.#queue, proposed, () => this.#trace('reply-settled', {}));
     if (!this.#isProposing) void this.#proposeQueued();
     return result;
   }

@@ -1,6 +1,6 @@
 import { LogError, type LogFailure } from '../../replicated-log/errors.js';
 import { ProposalQueue, submit, type Proposal } from '../../replicated-log/proposals.js';
-import type { ReplicatedLog } from '../../replicated-log/replicated-log.js';
+import type { ReplicatedLog, ProposedCommand } from '../../replicated-log/replicated-log.js';
 import type { CallOptions } from '../../rpc/call.js';
 import { toCallError } from '../../rpc/call-error.js';
 import { isAborted } from '../../runtime/abort.js';
@@ -74,7 +74,7 @@ export class CommandRouter<Result> implements Pick<ReplicatedLog<Result>, 'propo
     return passesOn && unavailableReason === '' ? view.primary : undefined;
   }
 
-  async propose(command: Uint8Array, signal: CancelSignal): Promise<Result> {
+  async propose({ command, signal }: ProposedCommand): Promise<Result> {
     const { clock, results } = this.#options;
     let mayHaveExecuted = false;
     for (;;) {
@@ -118,7 +118,9 @@ export class CommandRouter<Result> implements Pick<ReplicatedLog<Result>, 'propo
     try {
       const isPassedOn = this.primary !== undefined && !this.#closed;
       return {
-        result: await (isPassedOn ? this.#send(command, signal) : this.#options.log.propose(command, signal)),
+        result: await (isPassedOn
+          ? this.#send(command, signal)
+          : this.#options.log.propose({ command, signal })),
       };
     } catch (error) {
       if (error instanceof LogError) return { failure: error.failure };
@@ -127,7 +129,7 @@ export class CommandRouter<Result> implements Pick<ReplicatedLog<Result>, 'propo
   }
 
   #send(command: Uint8Array, signal: CancelSignal): Promise<Result> {
-    const result = submit(this.#queue, command, signal, () => undefined);
+    const result = submit(this.#queue, { command, signal }, () => undefined);
     if (!this.#isSending) {
       this.#isSending = true;
       // Runs at the end of this turn, so that the commands of one turn share a request.

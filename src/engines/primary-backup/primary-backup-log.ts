@@ -2,7 +2,7 @@ import { LogError, type LogFailure } from '../../replicated-log/errors.js';
 import type { Slot } from '../../replicated-log/ids.js';
 import { PendingReads, type ReadBatch } from '../../replicated-log/pending-reads.js';
 import { ProposalQueue, submit, type Proposal } from '../../replicated-log/proposals.js';
-import type { LogStatus, ReplicatedLog } from '../../replicated-log/replicated-log.js';
+import type { LogStatus, ReplicatedLog, ProposedCommand } from '../../replicated-log/replicated-log.js';
 import type { StateMachine } from '../../replicated-log/state-machine.js';
 import type { CallOptions } from '../../rpc/call.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
@@ -75,10 +75,10 @@ export class PrimaryBackupLog<Result> implements Pick<
     this.#queue = new ProposalQueue(options.observer);
   }
 
-  propose(command: Uint8Array, signal: CancelSignal): Promise<Result> {
+  propose({ command, signal }: ProposedCommand): Promise<Result> {
     const refusal = this.#refusal();
     if (refusal !== undefined) return Promise.reject(new LogError(refusal));
-    const answer = submit(this.#queue, command, signal, () => this.#options.trace('reply-settled', {}));
+    const answer = submit(this.#queue, { command, signal }, () => this.#options.trace('reply-settled', {}));
     this.#pumpSoon();
     return answer;
   }

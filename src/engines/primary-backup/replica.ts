@@ -192,7 +192,7 @@ export class PrimaryBackupReplica<Result, State extends ServerState<Result>> {
     if (this.membership.role.kind !== 'primary')
       throw new NotPrimary(`${this.#options.me} is not the primary`);
     this.#checkCommands(commands);
-    const results = await Promise.all(commands.map((command) => this.log.propose(command, signal)));
+    const results = await Promise.all(commands.map((command) => this.log.propose({ command, signal })));
     const encoded: Uint8Array[] = [];
     let bytes = 0;
     for (const result of results) {

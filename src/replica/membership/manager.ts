@@ -74,7 +74,7 @@ export class MembershipManager {
     const { members: founders, sessionParameters, helloIntervalMs } = settings;
     const { clusterId } = registry;
     const propose = (command: MemberCommand, signal: CancelSignal, caller?: Caller) =>
-      log.propose(encodeCommand(command), signal, 0, undefined, caller);
+      log.propose({ command: encodeCommand(command), signal, caller });
     this.operations = new MemberOperations({
       registry,
       membership: () => state.membership,

@@ -30,14 +30,16 @@ export async function raiseStateVersion(options: StateVersionOptions): Promise<v
     const supported = registry.peers.map((peer) => helloProtocol.lastHello(peer)?.maximumStateVersion ?? 0);
     const stateVersion = Math.min(maximum, ...supported);
     if (stateVersion > current()) {
-      await log.propose(encodeCommand({ kind: 'raise-version', stateVersion }), closing).then(
-        () =>
-          logger.info('state-version-raised', 'raised the state version; all members support it', {
-            stateVersion,
-          }),
-        // Only a leader proposes in some engines. The next round shows whether the version is still to be raised.
-        () => undefined,
-      );
+      await log
+        .propose({ command: encodeCommand({ kind: 'raise-version', stateVersion }), signal: closing })
+        .then(
+          () =>
+            logger.info('state-version-raised', 'raised the state version; all members support it', {
+              stateVersion,
+            }),
+          // Only a leader proposes in some engines. The next round shows whether the version is still to be raised.
+          () => undefined,
+        );
     }
     await clock.sleep(intervalMs, closing);
   }

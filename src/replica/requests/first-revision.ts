@@ -36,7 +36,10 @@ export class FirstRevision {
     const timeMs = this.#timeMs;
     const problem = this.#problemAt(timeMs);
     if (problem !== undefined) throw outsideCluster(problem);
-    await this.log.propose(encodeCommand({ kind: 'first-revision', revision: revisionAt(timeMs) }), signal);
+    await this.log.propose({
+      command: encodeCommand({ kind: 'first-revision', revision: revisionAt(timeMs) }),
+      signal,
+    });
   }
 
   /** Proposes until the revision is agreed, so that the cluster becomes ready without a request. */

@@ -130,7 +130,7 @@ export class KeyValueFrontend implements Frontend {
     this.#leaseRenewals = new LeaseRenewals(options.clock, async (command, fence) => {
       const issuer = fence === 0 ? [] : [encodeIssuer({ fence, user: '' })];
       const issued = Buffer.concat([...issuer, encodeCommand(command)]);
-      return throwIfRefused(await options.log.propose(issued, options.closing));
+      return throwIfRefused(await options.log.propose({ command: issued, signal: options.closing }));
     });
     const { hasLeader = () => true, memoryPlan = ampleMemory, clock, closing } = options;
     const leaderlessBytes = memoryPlan.bytesFor('leaderlessRequests');
@@ -256,16 +256,21 @@ export class KeyValueFrontend implements Frontend {
       case 'write':
         return this.#write(proposal, signal, outcomeWaitMs);
       case 'open-session':
-        return this.#log.propose(
-          encodeCommand(openSessionCommand(this.#options.random, proposal.owner)),
+        return this.#log.propose({
+          command: encodeCommand(openSessionCommand(this.#options.random, proposal.owner)),
           signal,
-        );
+        });
       case 'close-session':
       case 'log-in':
-        return this.#log.propose(encodeCommand(proposal), signal, outcomeWaitMs);
+        return this.#log.propose({ command: encodeCommand(proposal), signal, outcomeWaitMs });
       case 'set-alarm':
       case 'import':
-        return this.#log.propose(encodeCommand(proposal), signal, outcomeWaitMs, undefined, proposal.caller);
+        return this.#log.propose({
+          command: encodeCommand(proposal),
+          signal,
+          outcomeWaitMs,
+          caller: proposal.caller,
+        });
       case 'renew-lease':
         return this.#renewLease(proposal.id, proposal.fence, signal);
     }
@@ -282,7 +287,7 @@ export class KeyValueFrontend implements Frontend {
     if (session === undefined) return this.#serverSession.write(write, signal, outcomeWaitMs, caller);
     const outside = sessionProblem(session, this.#options.parameters.sequenceWindow);
     if (outside !== undefined) throw invalidArgument('SEQUENCE_OUTSIDE_WINDOW', outside);
-    return this.#log.propose(encodeWriteCommand(write, session), signal, outcomeWaitMs, undefined, caller);
+    return this.#log.propose({ command: encodeWriteCommand(write, session), signal, outcomeWaitMs, caller });
   }
 
   /** @throws CallError if copies of the write would run */
@@ -314,7 +319,8 @@ export class KeyValueFrontend implements Frontend {
   async #get(operation: GetOperation, signal: CancelSignal): Promise<Result> {
     const problem = operationProblem(operation);
     if (problem !== undefined) throw invalidArgument('BAD_REQUEST', problem);
-    if (this.#options.reads() === 'log') return this.#log.propose(encodeCommand(operation), signal);
+    if (this.#options.reads() === 'log')
+      return this.#log.propose({ command: encodeCommand(operation), signal });
     const prefetched = this.#options.prefetch?.(operation);
     if (prefetched !== undefined) await prefetched;
     await this.#log.readBarrier(signal);

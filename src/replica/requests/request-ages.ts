@@ -92,6 +92,6 @@ export class RequestAges {
   #propose(lostThroughMs: number | undefined): Promise<unknown> {
     const { log, closing } = this.options;
     const command = { kind: 'forget-requests', through: this.#oldThrough, lostThroughMs } as const;
-    return log.propose(encodeCommand(command), closing);
+    return log.propose({ command: encodeCommand(command), signal: closing });
   }
 }

@@ -53,7 +53,7 @@ export class ServerSession {
     this.#log = log;
     const open = async () => {
       const result = await log
-        .propose(encodeCommand(openSessionCommand(random, replicasOwner)), closing)
+        .propose({ command: encodeCommand(openSessionCommand(random, replicasOwner)), signal: closing })
         .catch(notSent);
       if (result.kind !== 'session-opened') throw new Error(`OpenSession returned ${result.kind}`);
       return result.clientId;
@@ -86,13 +86,13 @@ export class ServerSession {
         withBatchSession(command, sessionFor(session, (sequence = window.takeOrAbandon())));
       let result: Result;
       try {
-        result = await this.#log.propose(
+        result = await this.#log.propose({
           command,
           signal,
           outcomeWaitMs,
-          sharesSequence ? stamp : undefined,
+          stamp: sharesSequence ? stamp : undefined,
           caller,
-        );
+        });
       } catch (error) {
         throw write.requestId === undefined ? sessionlessWriteError(error) : error;
       } finally {

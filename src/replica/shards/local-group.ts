@@ -223,7 +223,10 @@ export class LocalGroup {
     const timer = settings.clock.timer(proposalTimeoutMs, () => expired.abort());
     const ended = anySignal(expired, closing);
     try {
-      const applied = await log.propose(encodeCommand({ kind: 'shard', command }), ended.signal);
+      const applied = await log.propose({
+        command: encodeCommand({ kind: 'shard', command }),
+        signal: ended.signal,
+      });
       if (applied.kind !== 'sharded') throw new Error(`a command for shards returned ${applied.kind}`);
       if (applied.result.problem !== undefined) throw shardsRefused(applied.result.problem);
       settings.trace?.(`shard-${nameOf(command)}`);

@@ -119,7 +119,7 @@ export async function readyToSave(
 ): Promise<void> {
   if (applied !== undefined) return log.readBarrier(signal);
   // A snapshot covers at least one slot, and a new cluster has none.
-  await log.propose(encodeCommand({ kind: 'get', key: 'none' }), signal);
+  await log.propose({ command: encodeCommand({ kind: 'get', key: 'none' }), signal });
 }
 
 /** The current state in chunks. @throws CallError if no slot has been applied */

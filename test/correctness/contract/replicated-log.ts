@@ -37,7 +37,7 @@ class Session {
   static async open(cluster: SimulatedCluster): Promise<Session> {
     const { log } = cluster.replica(cluster.proposer).engine;
     const opened = await cluster.run(
-      log.propose(encodeCommand({ kind: 'open-session', idOffset: 0 }), never()),
+      log.propose({ command: encodeCommand({ kind: 'open-session', idOffset: 0 }), signal: never() }),
     );
     if (opened.kind !== 'session-opened') throw new Error(`OpenSession returned ${opened.kind}`);
     return new Session(opened.clientId);
@@ -47,7 +47,7 @@ class Session {
     this.#sequence += 1;
     const session = { clientId: this.clientId, sequence: this.#sequence, acknowledgedThrough: 0 };
     const operation = { kind: 'put-hash', key: 'chain', value } as const;
-    return log.propose(encodeCommand({ kind: 'write', session, operation }), signal);
+    return log.propose({ command: encodeCommand({ kind: 'write', session, operation }), signal });
   }
 }
 
@@ -334,7 +334,7 @@ export function testReplicatedLog(engine: EngineName): void {
       for (const id of cluster.ids) {
         const { log } = cluster.replica(id).engine;
         for (const call of [
-          log.propose(encodeCommand({ kind: 'open-session', idOffset: 0 }), never()),
+          log.propose({ command: encodeCommand({ kind: 'open-session', idOffset: 0 }), signal: never() }),
           log.readBarrier(never()),
         ]) {
           void outcomeOf(call).then((outcome) => outcomes.push(outcome));
@@ -430,7 +430,9 @@ export function testReplicatedLog(engine: EngineName): void {
       const { log } = cluster.replica(proposer).engine;
       const refusals: string[] = [];
       const propose = (bytes: number) =>
-        void outcomeOf(log.propose(new Uint8Array(bytes), never())).then((outcome) => refusals.push(outcome));
+        void outcomeOf(log.propose({ command: new Uint8Array(bytes), signal: never() })).then((outcome) =>
+          refusals.push(outcome),
+        );
       propose(limits.commandBytes + 1);
       for (let bytes = 0; bytes <= limits.queueBytes + limits.commandBytes; bytes += limits.commandBytes) {
         propose(limits.commandBytes);

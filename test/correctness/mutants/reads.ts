@@ -165,12 +165,12 @@ export const readMutants: readonly Mutant[] = [
       },
       {
         file: 'replica/requests/frontend.js',
-        find: 'return this.#log.propose(encodeWriteCommand(write, session), signal, outcomeWaitMs, undefined, caller);',
+        find: 'return this.#log.propose({ command: encodeWriteCommand(write, session), signal, outcomeWaitMs, caller });',
         replace: `const command = encodeWriteCommand(write, session);
         const recorded = this.#options.recorded(command);
         if (recorded !== undefined)
             return Promise.resolve(recorded);
-        return this.#log.propose(command, signal, outcomeWaitMs, undefined, caller);`,
+        return this.#log.propose({ command, signal, outcomeWaitMs, caller });`,
       },
       {
         file: 'state/writes/apply.js',

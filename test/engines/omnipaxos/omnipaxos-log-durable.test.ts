@@ -21,7 +21,7 @@ describe('OmnipaxosLog on a full disk', () => {
     expect(fixture.failures).to.deep.equal([]);
   });
 
-  const propose = (text: string) => outcome(fixture.log.propose(valueOf(text), never()));
+  const propose = (text: string) => outcome(fixture.log.propose({ command: valueOf(text), signal: never() }));
   const stopVotes = () => {
     for (const { answers } of fixture.remotes) answers.values = false;
   };
@@ -105,7 +105,7 @@ describe('OmnipaxosLog.installSnapshot', () => {
     expect(fixture.failures).to.deep.equal([]);
   });
 
-  const propose = (text: string) => outcome(fixture.log.propose(valueOf(text), never()));
+  const propose = (text: string) => outcome(fixture.log.propose({ command: valueOf(text), signal: never() }));
   const stopVotes = () => {
     for (const { answers } of fixture.remotes) answers.values = false;
   };

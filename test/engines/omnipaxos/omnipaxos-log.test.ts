@@ -24,7 +24,8 @@ describe('OmnipaxosLog', () => {
     expect(fixture.failures).to.deep.equal([]);
   });
 
-  const propose = (text: string, signal = never()) => outcome(fixture.log.propose(valueOf(text), signal));
+  const propose = (text: string, signal = never()) =>
+    outcome(fixture.log.propose({ command: valueOf(text), signal }));
   const commandsSent = () =>
     fixture.two
       .of('accept-decide')
@@ -269,7 +270,7 @@ describe('OmnipaxosLog', () => {
       },
     });
     await failing.lead();
-    const call = outcome(failing.log.propose(valueOf('a'), never()));
+    const call = outcome(failing.log.propose({ command: valueOf('a'), signal: never() }));
     await failing.settle();
     expect(failing.failures).to.deep.equal([failure]);
     expect(call()).to.equal('unknown closed-while-proposed');

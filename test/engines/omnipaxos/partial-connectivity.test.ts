@@ -35,7 +35,10 @@ const leads = (cluster: SimulatedCluster, id: number): boolean => {
 const commit = (cluster: SimulatedCluster, id: number): Promise<boolean> =>
   cluster
     .replica(id)
-    .engine.log.propose(encodeCommand({ kind: 'open-session', idOffset: 0 }), new AbortController().signal)
+    .engine.log.propose({
+      command: encodeCommand({ kind: 'open-session', idOffset: 0 }),
+      signal: new AbortController().signal,
+    })
     .then(
       () => true,
       () => false,

@@ -22,7 +22,8 @@ describe('a replica that proposes steadily', () => {
   /** Proposes one command after another, and returns their results. */
   const write = async (...commands: string[]): Promise<string[]> => {
     const results: string[] = [];
-    for (const command of commands) results.push(await world.log.propose(valueOf(command), never()));
+    for (const command of commands)
+      results.push(await world.log.propose({ command: valueOf(command), signal: never() }));
     return results;
   };
 

@@ -117,8 +117,8 @@ describe('PaxosLog.installSnapshot', () => {
   });
 
   it('settles batches in flight with recorded results or as outcome unknown', async () => {
-    const first = outcome(on.log.propose(valueOf('a'), never()));
-    const second = outcome(on.log.propose(valueOf('b'), never()));
+    const first = outcome(on.log.propose({ command: valueOf('a'), signal: never() }));
+    const second = outcome(on.log.propose({ command: valueOf('b'), signal: never() }));
     await synced();
     on.recorded.set('a', 'a as recorded');
     void on.log.installSnapshot(3, () => undefined);
@@ -132,7 +132,7 @@ describe('PaxosLog.installSnapshot', () => {
     expect(await second, 'a queued command is proposed').to.equal('b at 4');
     expect(on.applied, 'batches in flight are not proposed again').to.deep.equal(['4 b']);
     for (const { answers } of on.others) answers.prepare = answers.accept = () => 'lost';
-    const third = outcome(on.log.propose(valueOf('c'), never()));
+    const third = outcome(on.log.propose({ command: valueOf('c'), signal: never() }));
     await turns();
     void on.log.installSnapshot(5, () => undefined);
     await synced();
@@ -141,7 +141,7 @@ describe('PaxosLog.installSnapshot', () => {
 
   it('does not affect a batch proposed above the snapshot', async () => {
     await decide(on, 7, 7);
-    const above = outcome(on.log.propose(valueOf('a'), never()));
+    const above = outcome(on.log.propose({ command: valueOf('a'), signal: never() }));
     await synced();
     void on.log.installSnapshot(7, () => undefined);
     await synced();
@@ -160,7 +160,7 @@ describe('PaxosLog.installSnapshot', () => {
     agreeToAll(on);
     await on.log.replay();
     expect(on.log.applied).to.equal(undefined);
-    const waits = outcome(on.log.propose(valueOf('a'), never()));
+    const waits = outcome(on.log.propose({ command: valueOf('a'), signal: never() }));
     await on.afterMs(300);
     expect(on.two.prepares).to.deep.equal([]);
     await on.log.installSnapshot(99, () => undefined);
@@ -175,7 +175,7 @@ describe('PaxosLog.installSnapshot', () => {
     });
     await synced();
     expect(on.failures).to.deep.equal([failure]);
-    expect(await outcome(on.log.propose(valueOf('late'), never()))).to.equal('closed');
+    expect(await outcome(on.log.propose({ command: valueOf('late'), signal: never() }))).to.equal('closed');
   });
 });
 
@@ -183,11 +183,11 @@ describe('PaxosLog on a full disk', () => {
   it('rejects new and queued writes', async () => {
     const journal = new HeldJournal<PaxosRecord>();
     const on = logOnPeer({ journal });
-    const inflight = outcome(on.log.propose(valueOf('a'), never()));
-    const queued = outcome(on.log.propose(valueOf('b'), never()));
+    const inflight = outcome(on.log.propose({ command: valueOf('a'), signal: never() }));
+    const queued = outcome(on.log.propose({ command: valueOf('b'), signal: never() }));
     await turns();
     journal.hasSpace = false;
-    expect(await outcome(on.log.propose(valueOf('c'), never()))).to.equal('no-space');
+    expect(await outcome(on.log.propose({ command: valueOf('c'), signal: never() }))).to.equal('no-space');
     expect(on.log.status().queuedCommands).to.equal(1);
     on.log.rejectQueued();
     expect(await queued).to.equal('no-space');
@@ -198,8 +198,8 @@ describe('PaxosLog on a full disk', () => {
   it('rejects a waiting batch when its turn comes, without proposing it in another slot', async () => {
     const journal = new HeldJournal<PaxosRecord>();
     const on = logOnPeer({ journal });
-    const moved = outcome(on.log.propose(valueOf('a'), never()));
-    const queued = outcome(on.log.propose(valueOf('b'), never()));
+    const moved = outcome(on.log.propose({ command: valueOf('a'), signal: never() }));
+    const queued = outcome(on.log.propose({ command: valueOf('b'), signal: never() }));
     await turns();
     journal.hasSpace = false;
     await on.peer.handleDecide(fromTwo(decisionOf(0, batchOf(2, 1, 'theirs'))));

@@ -112,7 +112,10 @@ describe('PaxosLog after a restart', () => {
       const on = logOnPeer({ peer: { registry } });
       agreeToAll(on);
       for (const { answers } of on.others) answers.accept = () => 'silence';
-      const result = on.log.propose(valueOf(`command of start ${bootCounter}`), new AbortController().signal);
+      const result = on.log.propose({
+        command: valueOf(`command of start ${bootCounter}`),
+        signal: new AbortController().signal,
+      });
       return { on, result };
     };
     const earlier = startedAs(1);

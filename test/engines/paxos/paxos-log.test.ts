@@ -28,7 +28,9 @@ describe('PaxosLog', () => {
 
   it('proposes queued commands in one batch and returns each result to its caller', async () => {
     agreeToAll(world);
-    const results = ['a', 'b', 'c'].map((command) => log.propose(valueOf(command), never()));
+    const results = ['a', 'b', 'c'].map((command) =>
+      log.propose({ command: valueOf(command), signal: never() }),
+    );
     expect(await Promise.all(results)).to.deep.equal(['a at 0', 'b at 1', 'c at 1']);
     expect(applied).to.deep.equal(['0 a', '1 b', '1 c']);
   });
@@ -47,7 +49,7 @@ describe('PaxosLog', () => {
       return status(slot);
     };
     for (const { answers } of world.others) answers.prepare = () => 'lost';
-    const result = log.propose(valueOf('put'), never());
+    const result = log.propose({ command: valueOf('put'), signal: never() });
     await afterMs(400);
     expect([...new Set(polledAtMs)]).to.deep.equal([10, 20, 40, 80, 160, 320]);
     agreeToAll(world);
@@ -87,7 +89,7 @@ describe('PaxosLog', () => {
   });
 
   it('proposes a batch again if another batch with equal bytes took the slot', async () => {
-    const result = log.propose(valueOf('x'), never());
+    const result = log.propose({ command: valueOf('x'), signal: never() });
     await turns();
     agreeToAll(world);
     await world.peer.handleDecide(fromTwo(decisionOf(0, batchOf(2, 1, 'x'))));
@@ -97,7 +99,7 @@ describe('PaxosLog', () => {
 
   it('raises the first round of a batch with each slot that it loses, up to a limit', async () => {
     for (const { answers } of world.others) answers.prepare = () => 'lost';
-    const result = log.propose(valueOf('x'), never());
+    const result = log.propose({ command: valueOf('x'), signal: never() });
     for (let slot = 0; slot < 10; slot += 1) {
       await turns();
       await world.peer.handleDecide(fromTwo(decisionOf(slot, batchOf(2, slot + 1, 'other'))));
@@ -105,7 +107,7 @@ describe('PaxosLog', () => {
     agreeToAll(world);
     await afterMs(1000);
     expect(await result).to.equal('x at 10');
-    await log.propose(valueOf('next'), never());
+    await log.propose({ command: valueOf('next'), signal: never() });
     const rounds = new Map(world.two.prepares.map(({ slot, ballot }) => [slot, ballot.round]));
     expect([...rounds.values()]).to.deep.equal([1, 2, 3, 4, 5, 6, 7, 8, 9, 9, 9, 1]);
   });
@@ -113,7 +115,7 @@ describe('PaxosLog', () => {
   it('proposes no slot beyond the window above the last applied slot', async () => {
     const last = limits.windowSlots + 9;
     for (const decision of decisions(1, last)) await world.peer.handleDecide(fromTwo(decision));
-    void log.propose(valueOf('waits'), never()).catch(() => undefined);
+    void log.propose({ command: valueOf('waits'), signal: never() }).catch(() => undefined);
     await turns();
     const proposed = () => world.two.prepares.map(({ slot }) => slot);
     expect(proposed()).to.deep.equal([]);
@@ -151,7 +153,7 @@ describe('PaxosLog', () => {
     it('proposes its own commands without a pause', async () => {
       log.fillThrough(20);
       await prepare();
-      expect(await log.propose(valueOf('own'), never())).to.equal('own at 2');
+      expect(await log.propose({ command: valueOf('own'), signal: never() })).to.equal('own at 2');
     });
 
     it('ends the pause although the other replica continues', async () => {

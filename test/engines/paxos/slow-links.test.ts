@@ -38,7 +38,10 @@ describe('paxos with large values on slow links', () => {
   const signal = new Cancellation();
   const logOf = (id: number) => cluster.replica(id).engine.log;
   const write = (id: number) =>
-    logOf(id).propose(encodeCommand(putCommand(session(1, id), 'key', 'v'.repeat(2 * mebibyte))), signal);
+    logOf(id).propose({
+      command: encodeCommand(putCommand(session(1, id), 'key', 'v'.repeat(2 * mebibyte))),
+      signal,
+    });
 
   async function expectEqualLogs(...ids: number[]) {
     await cluster.run(Promise.all(ids.map((id) => logOf(id).readBarrier(signal))));

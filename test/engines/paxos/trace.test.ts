@@ -20,7 +20,7 @@ describe('the trace events of the Paxos engine', () => {
     on.three.answers.prepare = () => 'lost';
     on.three.answers.accept = () => 'lost';
     on.two.answers.reach = () => ({ highestAccepted: 0 });
-    const write = on.log.propose(valueOf('a'), new AbortController().signal);
+    const write = on.log.propose({ command: valueOf('a'), signal: new AbortController().signal });
     for (let syncs = 0; syncs < 5; syncs += 1) {
       journal.sync();
       await turns();

@@ -78,7 +78,7 @@ class Primary {
   }
 
   propose(text: string): Promise<string> {
-    return this.log.propose(Buffer.from(text), new AbortController().signal);
+    return this.log.propose({ command: Buffer.from(text), signal: new AbortController().signal });
   }
 
   read(): Promise<string> {

@@ -35,10 +35,10 @@ class Batches {
     this.state = new KeyValueStateMachine({ sessionParameters: parameters, initialStateVersion });
     this.#session = new ServerSession({
       log: {
-        propose: (command, signal, waitMs, stamp) =>
-          decodeCommand(command).kind === 'open-session'
-            ? Promise.resolve(this.apply([command])[0]!)
-            : submit(this.queue, command, signal, () => undefined, waitMs, stamp),
+        propose: (proposed) =>
+          decodeCommand(proposed.command).kind === 'open-session'
+            ? Promise.resolve(this.apply([proposed.command])[0]!)
+            : submit(this.queue, proposed, () => undefined),
       },
       parameters,
       numbersBatches: () => this.state.version.numbersBatches,

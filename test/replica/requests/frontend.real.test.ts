@@ -34,7 +34,7 @@ const frontendOn = (answer: (command: Command) => Result | LogError): CalledRepl
   queue: new RequestQueue({ clock: realClock }),
   frontend: new KeyValueFrontend({
     log: {
-      propose: (bytes) => {
+      propose: ({ command: bytes }) => {
         const result = answer(decodeCommand(bytes));
         return result instanceof LogError ? Promise.reject(result) : Promise.resolve(result);
       },

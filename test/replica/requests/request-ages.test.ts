@@ -21,7 +21,7 @@ describe('RequestAges', () => {
     let elapsedMs = 0;
     const ages = new RequestAges({
       state,
-      log: { propose: (command) => Promise.resolve(state.apply((state.applied ?? -1) + 1, [command])) },
+      log: { propose: ({ command }) => Promise.resolve(state.apply((state.applied ?? -1) + 1, [command])) },
       limits: keptRequestLimits,
       clock: { ...realClock, now: () => elapsedMs },
       unixTimeMs: () => beginMs + elapsedMs,

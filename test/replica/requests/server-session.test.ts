@@ -1,5 +1,6 @@
 import { setMaxListeners } from 'node:events';
 import { expect } from 'chai';
+import type { ProposedCommand } from '../../../src/replicated-log/replicated-log.js';
 import { decodeCommand } from '../../../src/state/parts/command.js';
 import { encodeWrite } from '../../../src/state/codec/encoded-write.js';
 import { defaultSessionParameters } from '../../../src/state/limits.js';
@@ -19,7 +20,7 @@ const put = (value: string) => encodeWrite({ kind: 'put', key: 'k', value });
 class HeldLog {
   readonly held: { readonly value: string; readonly answer: () => void }[] = [];
 
-  readonly propose = (bytes: Uint8Array): Promise<Result> => {
+  readonly propose = ({ command: bytes }: ProposedCommand): Promise<Result> => {
     const command = decodeCommand(bytes);
     if (command.kind !== 'write') return Promise.resolve({ kind: 'session-opened', clientId: clientId(1) });
     return new Promise((resolve) => {
@@ -60,7 +61,7 @@ describe('ServerSession', () => {
   it('sends a write in further sessions until one is still open when it is applied', async () => {
     const refusals = ['expired', 'never-issued', 'expired'] as const;
     let attempts = 0;
-    const propose = (bytes: Uint8Array): Promise<Result> => {
+    const propose = ({ command: bytes }: ProposedCommand): Promise<Result> => {
       if (decodeCommand(bytes).kind !== 'write')
         return Promise.resolve({ kind: 'session-opened', clientId: clientId(attempts + 1) });
       const refusal = refusals[attempts];

@@ -17,7 +17,7 @@ for (const seed of seedsOfRun(1, 10)) {
     function delayProposals(delayMs: number): void {
       const { log } = cluster.replica(follower).engine;
       const propose = log.propose.bind(log);
-      log.propose = (...request) => cluster.clock.sleep(delayMs).then(() => propose(...request));
+      log.propose = (proposed) => cluster.clock.sleep(delayMs).then(() => propose(proposed));
     }
 
     beforeEach(async () => {
