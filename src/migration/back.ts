@@ -80,7 +80,6 @@ const defaultQuotaBytes = 2 * 2 ** 30;
 
 function obstaclesOf(state: ApplyResponse): string[] {
   return [
-    ...(state.canFence ? [] : ['a freeze needs state version 16; upgrade all replicas of Synod']),
     ...(state.hasShards
       ? ['a cluster with shards cannot be frozen; cut its clients off, and save a snapshot']
       : []),
@@ -297,8 +296,7 @@ export class Return {
 
   /** Lets a later command know the restored etcd, with any `--to`, and although that etcd has stopped. */
   async #record(alarmId: string, seenUrls: readonly string[], seenLoss?: string): Promise<void> {
-    const { canWatch, freeze } = await this.#state();
-    if (!canWatch) return;
+    const { freeze } = await this.#state();
     const urls = new Set(freeze?.restored?.urls);
     const knownCount = urls.size;
     for (const url of seenUrls) if (this.options.servers.at(url)?.suitsFlags === true) urls.add(url);

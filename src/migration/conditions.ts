@@ -35,8 +35,6 @@ export interface Findings {
 export const silentRelay = (id: number): string =>
   `replica ${id} of Synod may relay clients to etcd, and does not respond; start it, or stop it for good and remove it`;
 
-export const cannotFence = 'a fence and an abort need state version 16; upgrade all replicas of Synod';
-
 const needsCredentials =
   "etcd's authentication will apply in Synod once it opens; give --user or --cert of a user with the role root";
 
@@ -45,9 +43,6 @@ const locksClientsOut =
 
 const admitsAnybody =
   'only client certificates protect etcd, and this command has none for Synod, so anybody might read the keys there; start Synod with --client-cert-auth, and give --cert. If etcd admits clients without a certificate, omit --from-cert';
-
-const forgetsLosses =
-  'before state version 17, Synod could not record a lapse of the fence; upgrade all replicas of Synod';
 
 /**
  * Describes who would wrongly be locked out or admitted once Synod has these users; undefined if no client would be. The command must go on
@@ -140,7 +135,6 @@ export async function checkSource(
   const findings: Findings = { obstacles: [], warnings: [] };
   const wrongSource = state && (otherSource(state, clusterId) ?? (await relayedSource(options, state)));
   if (wrongSource !== undefined) findings.obstacles.push(wrongSource);
-  if (state?.canFence === true && !state.canWatch) findings.obstacles.push(forgetsLosses);
   const { found: members, unchecked } = await findMembers(options.etcd, options.servers, clusterId);
   await checkAuth(findings, options, members);
   if (unchecked !== undefined)
@@ -152,7 +146,7 @@ export async function checkSource(
   else
     for (const { server } of members.filter(({ response }) => response === undefined))
       findings.warnings.push(`${server.calls.name} does not respond, and is taken for a member that is down`);
-  if (state?.canWatch === true)
+  if (state !== undefined)
     for (const id of state.relays.filter(
       (relay) => !state.relayRoutes.some(({ replicaId }) => replicaId === relay),
     ))

@@ -44,8 +44,12 @@ const maintenanceBytes = 2 ** 20;
 const comparisonAttempts = 3;
 
 /** Reads the state of the import linearizably. */
-export const importStateOf = (synod: Endpoints): Promise<ApplyResponse> =>
-  synod.call(importService.apply, { step: undefined });
+/** @throws Refusal if Synod runs an earlier release, which could not record a lapse of the fence */
+export async function importStateOf(synod: Endpoints): Promise<ApplyResponse> {
+  const state = await synod.call(importService.apply, { step: undefined });
+  if (!state.canWatch) throw new Refusal('a move needs state version 17; upgrade all replicas of Synod');
+  return state;
+}
 
 /** Returns the state of the import after the step. */
 export const sendStep = (

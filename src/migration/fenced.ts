@@ -10,7 +10,7 @@ import { ChangeoverPhase, hasChangedOver, isFencing, type Changeover } from '../
 import { checkTwoClusters } from './addresses.js';
 import { clearAlarm, foreignAlarm, hasAlarm, raiseAlarm, rejectsWrites } from './alarm.js';
 import { authChanges } from './auth-changes.js';
-import { accessObstacle, cannotFence, checkSource, silentRelay, type FenceOptions } from './conditions.js';
+import { accessObstacle, checkSource, silentRelay, type FenceOptions } from './conditions.js';
 import { Copy, importStateOf, isRestricted, sendStep } from './copy.js';
 import { MigrationError, Mismatch, withOwnSignal, type Endpoints } from './endpoints.js';
 import { checkConfirmation, confirmStopped, watchUntilConfirmed } from './hold.js';
@@ -94,10 +94,7 @@ export class FencedMigration {
   async abort(): Promise<string[]> {
     const { etcd, synod } = this.options;
     this.standing = 'undecided';
-    if (!(await unfrozenStateOf(synod)).canFence) {
-      this.standing = 'unchanged';
-      throw new MigrationError(cannotFence);
-    }
+    await unfrozenStateOf(synod);
     const state = await sendStep(this.options, 0, { kind: 'abort', alarmId: undefined });
     if (isFencing(state)) throw new MigrationError('another migration has begun meanwhile');
     if (!state.canBegin) {
@@ -132,7 +129,6 @@ export class FencedMigration {
     checkNewAttempt: () => void,
   ): Promise<{ result: Migrated; auth: Auth; changeover: Changeover | undefined }> {
     const { etcd, synod } = this.options;
-    if (!found.canFence) throw new MigrationError(cannotFence);
     const { state, wasFenced } = await this.#endEarlierAttempt(found);
     if (!wasFenced) checkNewAttempt();
     const obstacle = targetObstacle(state);

@@ -37,7 +37,7 @@ function changeoverOf({ changeover }: ApplyResponse): Changeover {
   return changeover;
 }
 
-/** Writes to Synod's log what it does not have yet. Before state version 17, only this process knows it. */
+/** Writes to Synod's log what it does not have yet. */
 async function record(
   options: FenceOptions,
   state: ApplyResponse,
@@ -48,7 +48,6 @@ async function record(
   const isHolding = known.phase === ChangeoverPhase.HOLDING;
   const isSourceStopped = (isHolding ? seen.isSourceStopped : undefined) ?? known.isSourceStopped;
   if (loss === known.loss && isSourceStopped === known.isSourceStopped) return known;
-  if (!state.canWatch) return { ...known, loss };
   return changeoverOf(await sendStep(options, 0, { kind: 'observe', ...seen, loss: seen.loss && loss }));
 }
 
@@ -107,7 +106,7 @@ export async function watchUntilConfirmed(
     const seen = { loss: loss === recordedLoss ? undefined : loss, isSourceStopped: isStopped };
     const state = await importStateOf(synod);
     const { phase } = await record(options, state, seen);
-    if (state.canWatch) recordedLoss = loss;
+    recordedLoss = loss;
     return isGivenUp || phase === ChangeoverPhase.CONFIRMED;
   };
   const reporting = announce(options, opened, watch).then(() => poll(isOver, onNote, synod.signal));

@@ -14,9 +14,9 @@ import { usedBytes } from '../state/quotas/quota.js';
 import { checkTwoClusters } from './addresses.js';
 import { foreignAlarm } from './alarm.js';
 import { timeComparison } from './compare.js';
-import { accessObstacle, cannotFence, checkSource, silentRelay, type FenceOptions } from './conditions.js';
+import { accessObstacle, checkSource, silentRelay, type FenceOptions } from './conditions.js';
 import { importStateOf } from './copy.js';
-import { MigrationError, type Endpoints } from './endpoints.js';
+import { MigrationError, Refusal, type Endpoints } from './endpoints.js';
 import { targetObstacle } from './target.js';
 import { clusterIdOf, grantedSecondsOf, leaseIdsOf } from './reads.js';
 import { withSnapshot } from './source.js';
@@ -98,7 +98,6 @@ export async function rehearse(options: FenceOptions, scratch: StateFileOptions)
     state = await importStateOf(synod);
     const obstacle = targetObstacle(state);
     if (obstacle !== undefined) obstacles.push(obstacle);
-    if (!state.canFence) obstacles.push(cannotFence);
     const lockOut = await accessObstacle(options, state, auth);
     if (lockOut !== undefined) obstacles.push(lockOut);
     obstacles.push(...state.silentRelays.map(silentRelay));
@@ -109,7 +108,11 @@ export async function rehearse(options: FenceOptions, scratch: StateFileOptions)
     if (!(error instanceof MigrationError)) throw error;
     if (error.code === 'UNIMPLEMENTED')
       obstacles.push(`--endpoints leads to no Synod that can import (${error.message})`);
-    else if (error.code === 'UNAUTHENTICATED' || error.code === 'PERMISSION_DENIED')
+    else if (
+      error instanceof Refusal ||
+      error.code === 'UNAUTHENTICATED' ||
+      error.code === 'PERMISSION_DENIED'
+    )
       obstacles.push(error.message);
     else notes.push(`the target was not checked (${error.message})`);
   }

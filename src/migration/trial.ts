@@ -135,7 +135,6 @@ export class Trial {
   }
 
   async #claim(options: TrialOptions, found: ApplyResponse): Promise<Copy> {
-    if (!found.canFence) throw new Refusal('a trial needs state version 16; upgrade all replicas of Synod');
     if (this.#claimStep === undefined) await checkTwoClusters(options);
     const sourceClusterId = await clusterIdOf(options.etcd).catch(async (error: unknown) => {
       const { source } = found;

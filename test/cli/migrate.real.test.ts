@@ -2,10 +2,7 @@ import { expect } from 'chai';
 import { join } from 'node:path';
 import { mock } from 'node:test';
 import { KVService } from '../../gen/etcdserverpb/rpc.js';
-import { ImportServiceService } from '../../gen/synod/admin/v1/admin.js';
-import { importStepToWire } from '../../src/state/codec/administration-wire.js';
-import { KeyValueStateMachine } from '../../src/state/machine.js';
-import { latestVersion } from '../../src/state/versions.js';
+import { ApplyResponse } from '../../gen/synod/admin/v1/admin.js';
 import { failure, put, range } from '../api/etcd/etcd-client.js';
 import { runCommand } from '../system/processes/command.js';
 import { temporaryDirectory } from '../system/processes/temporary-directory.js';
@@ -123,16 +120,16 @@ describe('the refusals of synod migrate', () => {
     }
   });
 
-  it('keep the new steps out of the log before state version 16', async () => {
-    const version = { ...latestVersion, hasChangeovers: false };
-    const held = mock.getter(KeyValueStateMachine.prototype, 'version', () => version).mock;
+  it('refuse a Synod of an earlier release, which could not record a lapse of the fence', async () => {
+    const encode = ApplyResponse.encode.bind(ApplyResponse);
+    const earlier = mock.method(ApplyResponse, 'encode', (response: ApplyResponse) =>
+      encode({ ...response, canWatch: false }),
+    ).mock;
     try {
-      expect(await migrate('--fence')).to.match(/^3 .*state version 16/);
-      const step = importStepToWire({ kind: 'import', run: 'run', number: 0, action: { kind: 'confirm' } });
-      const refusal = await failure(callAt(addressOf(target))(ImportServiceService.apply, { step }));
-      expect(refusal).to.include('until all replicas are upgraded');
+      for (const flag of ['--dry-run', '--fence', '--abort'])
+        expect(await migrate(flag), flag).to.match(/^3 [^]*state version 17/);
     } finally {
-      held.restore();
+      earlier.restore();
     }
   });
 });

@@ -3,7 +3,6 @@
 import { expect } from 'chai';
 import { existsSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { mock } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import {
   AlarmRequest_AlarmAction as AlarmAction,
@@ -13,15 +12,12 @@ import {
   MaintenanceService,
 } from '../../../gen/etcdserverpb/rpc.js';
 import { parseAddress } from '../../../src/rpc/address.js';
-import { KeyValueStateMachine } from '../../../src/state/machine.js';
-import { latestVersion } from '../../../src/state/versions.js';
 import { failure, put } from '../../api/etcd/etcd-client.js';
-import { runCommand, RunningCommand } from '../../system/processes/command.js';
+import { RunningCommand } from '../../system/processes/command.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../../system/processes/temporary-directory.js';
 import { etcdMembers, type EtcdMembers } from '../../support/etcd-members.js';
 import type { EtcdVersion } from '../../support/etcd-versions.js';
 import { freePorts } from '../../support/free-ports.js';
-import { startLocalCluster } from '../../support/local-cluster.js';
 import { stopProcesses } from '../../support/process.js';
 import { hangLimitMs } from '../../support/run-settings.js';
 import { startSlowProxy } from '../../support/slow-proxy.js';
@@ -321,37 +317,6 @@ export const describeHoles = (version: EtcdVersion) =>
       expect(await run('--confirm --accept-loss')).to.match(/^0 [^]*warning: .*Synod lacks/);
       for (const flag of ['--confirm', '--fence']) expect(await run(flag)).to.match(lost);
       expect(await run('--fence --accept-loss')).to.match(/^0 /);
-    });
-
-    it('begins no move before state version 17, and records the loss of an earlier one after the upgrade', async () => {
-      let watchesFences = false;
-      const earlier = mock.getter(KeyValueStateMachine.prototype, 'version', () => ({
-        ...latestVersion,
-        watchesFences,
-      })).mock;
-      const [local, members] = await Promise.all([startLocalCluster(1), startEtcd('etcd', 1)]);
-      try {
-        etcd = members;
-        synod = { ...members, address: local.endpoints[0]! };
-        for (const flags of ['--dry-run', '--fence'])
-          expect(await run(flags)).to.match(/^3 [^]*state version 17/);
-        watchesFences = true;
-        const command = await watch();
-        watchesFences = false;
-        await disarm();
-        await command.printed('stderr', /may have accepted writes/);
-        await etcd.stop();
-        earlier.restore();
-        await command.printed('stderr', /etcd has stopped/);
-        await until('the loss is recorded', hangLimitMs, async () => {
-          const { stdout } = await runCommand(['status', '--endpoints', synod.address]);
-          return stdout.includes('Writes may be lost') || undefined;
-        });
-        expect(await run('--confirm')).to.match(/^3 [^]*was disarmed/);
-      } finally {
-        earlier.restore();
-        await local.close();
-      }
     });
 
     it('sees a write that etcd has accepted just before it stopped', async () => {
