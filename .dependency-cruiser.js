@@ -138,10 +138,7 @@ function orderRules(folder, order) {
       comment: `Move what src/${folder}/${name} needs to a place that precedes it in the order.`,
       severity: 'error',
       from: { path: anyOf([name]) },
-      to: {
-        path: inside,
-        pathNot: [anyOf(names.slice(0, position + 1)), '^src/replica/replica-options\\.ts$'],
-      },
+      to: { path: inside, pathNot: anyOf(names.slice(0, position + 1)) },
     })),
     {
       name: `every-subfolder-of-${folder}-is-ordered`,

@@ -72,20 +72,33 @@ export async function recoverFoundation<Link extends object, Recovered extends R
   };
 }
 
-const newState = (
+function newState(
   settings: ReplicaSettings,
   memoryPlan: MemoryPlan,
   trail: Trail | undefined,
   checkpoints: Listeners<[Checkpoint]>,
-): KeyValueStateMachine =>
-  new KeyValueStateMachine({
-    ...settings,
-    ...(settings.directory && { initialStateVersion: settings.directory.initialStateVersion }),
-    slotObserver: trail?.recorder,
+): KeyValueStateMachine {
+  const { overrides = {} } = settings;
+  return new KeyValueStateMachine({
+    clusterId: settings.clusterId,
+    members: settings.members,
+    sessionParameters: settings.sessionParameters,
+    initialStateVersion: settings.directory?.initialStateVersion ?? settings.initialStateVersion,
     tombstonesLimitBytes: memoryPlan.bytesFor('tombstones'),
+    observer: settings.observer,
+    slotObserver: trail?.recorder,
     onCheckpoint: (slot, digest) => checkpoints.emit({ slot, digest }),
-    ...(settings.onApplied && { onApply: settings.onApplied }),
+    maximumStateVersion: overrides.maximumStateVersion,
+    historyLimits: overrides.historyLimits,
+    usedHistoryLimitBytes: overrides.usedHistoryLimitBytes,
+    keptRequestLimits: overrides.keptRequestLimits,
+    chunkLimitFragments: overrides.chunkLimitFragments,
+    changeDistanceSlots: overrides.changeDistanceSlots,
+    slotLimitBytes: overrides.slotLimitBytes,
+    checkpointIntervalSlots: overrides.checkpointIntervalSlots,
+    onApply: overrides.onApplied,
   });
+}
 
 /** Restores the peers' incarnations and log positions from the data directory. */
 function registryOf(settings: ReplicaSettings, state: KeyValueStateMachine): PeerRegistry {

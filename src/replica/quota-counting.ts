@@ -8,7 +8,7 @@ import type { ProposableLog } from './requests/frontend.js';
 import type { ReplicaSettings } from './replica-options.js';
 
 export interface CountingOptions {
-  readonly settings: Pick<ReplicaSettings, 'clock' | 'helloIntervalMs' | 'sliceLimits'>;
+  readonly settings: Pick<ReplicaSettings, 'clock' | 'helloIntervalMs' | 'overrides'>;
   readonly state: KeyValueStateMachine;
   readonly log: ProposableLog;
   /** See `actingReplica`. */
@@ -34,7 +34,7 @@ async function proposePage({ settings, state, log, closing }: CountingOptions): 
   const search = endOfPage(
     state.versions.backend.frozen(),
     rest,
-    new SliceBudget(settings.sliceLimits ?? defaultSliceLimits),
+    new SliceBudget(settings.overrides?.sliceLimits ?? defaultSliceLimits),
   );
   const end = await new TimeSlices(settings.clock).complete(search);
   await log.propose({ command: encodeCommand({ kind: 'count-prefix', prefix, end }), signal: closing });

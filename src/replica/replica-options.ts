@@ -14,6 +14,7 @@ import type { DataDirectory } from './directory/data-directory.js';
 import type { Engine, EngineFactory, RecoveredEngine } from './engine/engine.js';
 import type { HelloLink, LimitsProposal, MemberListing } from './membership/handshake.js';
 import type { RenewalLink } from './leases/pending-renewals.js';
+import type { ReadPath } from './requests/frontend.js';
 import type { LogLimits } from './snapshots/compactor.js';
 import type { SnapshotLink } from './snapshots/transfer.js';
 import type { LogObserver } from '../replicated-log/observer.js';
@@ -25,11 +26,8 @@ export type CommonLink = HelloLink & SnapshotLink & RenewalLink;
 /** All peer calls, those of the engine included. */
 export type ReplicaLink<Link> = Link & CommonLink;
 
-/** How reads are made linearizable: by a quorum read barrier, or by a log entry. */
-export type ReadPath = 'barrier' | 'log';
-
-/** Replica options that do not depend on the engine. */
-export interface ReplicaSettings extends ProtectionGaps {
+/** Which member of which cluster a replica is, and what its operator has chosen. */
+interface MemberSettings extends ProtectionGaps {
   /** The voters before the first change, the same on all replicas. */
   readonly members: readonly Member[];
   /** The members when this replica joined, itself included; default: `members`. */
@@ -49,51 +47,21 @@ export interface ReplicaSettings extends ProtectionGaps {
   readonly listensFirst?: boolean;
   /** See `RegisteredReplica.loneClusterId`. */
   readonly loneClusterId?: string | undefined;
-  /** Without it, the replica proposes no limits. */
-  readonly proposedLimits?: LimitsProposal | undefined;
   readonly listing?: MemberListing | undefined;
   readonly peerUrls?: PeerUrlSettings | undefined;
-  /** For tests: the latest state version that earlier software applies. */
-  readonly maximumStateVersion?: number;
-  /** For tests: smaller limits of the store's history. */
-  readonly historyLimits?: HistoryLimits;
-  readonly keptRequestLimits?: KeptRequestLimits | undefined;
-  /** For tests: a smaller limit of the history once the versioned store is used. */
-  readonly usedHistoryLimitBytes?: number;
-  /** For tests: fewer fragments in each chunk of a snapshot. */
-  readonly chunkLimitFragments?: number | undefined;
-  /** For tests: smaller pieces of a move between groups. */
-  readonly pieceBytes?: number | undefined;
-  /** For tests: an earlier purge of the keys that have moved away. */
-  readonly purgeDelayMs?: number | undefined;
-  /** For tests: a smaller limit of the log that waits for the disk. */
-  readonly diskQueueBytes?: number | undefined;
-  /** For tests: smaller slices of applying. */
-  readonly sliceLimits?: SliceLimits | undefined;
-  /** For tests: a shorter distance from a change of the members to its first slot. */
-  readonly changeDistanceSlots?: number;
-  /** For tests; see `KeyValueStateOptions`. */
-  readonly slotLimitBytes?: number | undefined;
+  /** Discard the state on disk and fetch it from a peer. Votes are kept. */
+  readonly rebuild: boolean;
+  readonly reads: ReadPath;
+}
+
+/** What the process, or the simulator, provides to a replica, and how it observes the replica. */
+interface Environment {
   /** Undefined if the replica runs in memory. */
   readonly directory: DataDirectory | undefined;
   /** It needs `directory` and `unixTimeMs`. Default: no trail. */
   readonly trail?: TrailSettings | undefined;
-  /** Discard the state on disk and fetch it from a peer. Votes are kept. */
-  readonly rebuild: boolean;
-  readonly logLimits: LogLimits;
   /** Of the machine or container. Default: no limit. */
   readonly memoryBytes?: number | undefined;
-  /** A larger state moves to a state file. Default 32 MiB. */
-  readonly stateMemoryBytes?: number | undefined;
-  /** Replicas compare state digests at this interval (R13); default 1,024. All replicas need the same value. */
-  readonly checkpointIntervalSlots?: number;
-  readonly reads: ReadPath;
-  /** Interval between Hellos. A replica stops serving if it has had no contact with a majority for two intervals. */
-  readonly helloIntervalMs: number;
-  /** Timeout of a request to a peer. */
-  readonly roundTimeoutMs: number;
-  /** Time without heartbeats after which a new leader is elected; ignored by engines without a leader. */
-  readonly electionTimeoutMs: number;
   readonly clock: Clock;
   /** Only for the trail. Without it, the batches of this replica name no authors. */
   readonly unixTimeMs?: () => number;
@@ -101,13 +69,60 @@ export interface ReplicaSettings extends ProtectionGaps {
   readonly logger: Logger;
   readonly observer?: LogObserver | undefined;
   readonly commitObserver?: CommitObserver | undefined;
-  readonly onApplied?: ApplyObserver;
   /** Called at named points; tests crash the process there. */
   readonly trace?: (event: string) => void;
   /** Returns a problem of the process, for the status. It does not keep the replica from serving. Empty if there is none. */
   readonly warning?: () => string;
   /** Called when this replica closes itself after a fatal error. */
   readonly onFailure: (error: unknown) => void;
+}
+
+/** The sizes and times that a replica keeps to. */
+interface ReplicaLimits {
+  /** Without it, the replica proposes no limits. */
+  readonly proposedLimits?: LimitsProposal | undefined;
+  readonly logLimits: LogLimits;
+  /** A larger state moves to a state file. Default 32 MiB. */
+  readonly stateMemoryBytes?: number | undefined;
+  /** Interval between Hellos. A replica stops serving if it has had no contact with a majority for two intervals. */
+  readonly helloIntervalMs: number;
+  /** Timeout of a request to a peer. */
+  readonly roundTimeoutMs: number;
+  /** Time without heartbeats after which a new leader is elected; ignored by engines without a leader. */
+  readonly electionTimeoutMs: number;
+}
+
+/** Tests replace these constants, so that small and short runs reach rare cases. */
+export interface TestOverrides {
+  /** The latest state version that earlier software applies. */
+  readonly maximumStateVersion?: number;
+  /** Smaller limits of the store's history. */
+  readonly historyLimits?: HistoryLimits;
+  /** A smaller limit of the history once the versioned store is used. */
+  readonly usedHistoryLimitBytes?: number;
+  readonly keptRequestLimits?: KeptRequestLimits | undefined;
+  /** Fewer fragments in each chunk of a snapshot. */
+  readonly chunkLimitFragments?: number | undefined;
+  /** Smaller pieces of a move between groups. */
+  readonly pieceBytes?: number | undefined;
+  /** An earlier purge of the keys that have moved away. */
+  readonly purgeDelayMs?: number | undefined;
+  /** A smaller limit of the log that waits for the disk. */
+  readonly diskQueueBytes?: number | undefined;
+  /** Smaller slices of applying. */
+  readonly sliceLimits?: SliceLimits | undefined;
+  /** A shorter distance from a change of the members to its first slot. */
+  readonly changeDistanceSlots?: number;
+  /** See `KeyValueStateOptions`. */
+  readonly slotLimitBytes?: number | undefined;
+  /** Replicas compare state digests at this interval (R13); default 1,024. All replicas need the same value. */
+  readonly checkpointIntervalSlots?: number;
+  readonly onApplied?: ApplyObserver;
+}
+
+/** Replica options that do not depend on the engine. */
+export interface ReplicaSettings extends MemberSettings, Environment, ReplicaLimits {
+  readonly overrides?: TestOverrides;
 }
 
 export interface ReplicaOptions<

@@ -121,7 +121,8 @@ function wireAgreement<Link extends object, Recovered extends RecoveredEngine, O
   const run = new RunState(logger, (error) => settings.onFailure(error));
   const view = viewsOf(foundation, settings);
   const membershipStore = directory && new MembershipStore(directory, registry);
-  const diskHealth = new DiskHealth(settings, registry, memoryPlan);
+  const diskQueueBytes = settings.overrides?.diskQueueBytes ?? memoryPlan.bytesFor('diskQueue');
+  const diskHealth = new DiskHealth(settings, registry, diskQueueBytes);
   const voteGuard = new VoteGuard();
   const snapshotRequired = new Listeners<[ReplicaId, Slot]>();
   const engine = settings.engine.open({
@@ -138,7 +139,7 @@ function wireAgreement<Link extends object, Recovered extends RecoveredEngine, O
     electionTimeoutMs: settings.electionTimeoutMs,
     statelessLogBytes: maxOverrun * settings.logLimits.bytes,
     observer: settings.observer,
-    sliceLimits: settings.sliceLimits,
+    sliceLimits: settings.overrides?.sliceLimits,
     batchTime: () => (state.version.namesAuthors ? settings.unixTimeMs?.() : undefined),
     disk: diskHealth,
     voteGuard,
@@ -169,7 +170,7 @@ function wireCore<Opened extends Engine>(
   agreement: Agreement<Opened>,
   helloProtocol: HelloProtocol,
 ): Core<Opened> {
-  const { settings, run, state, registry, memoryPlan, engine, voteGuard, diskHealth } = agreement;
+  const { settings, run, state, registry, engine, voteGuard, diskHealth } = agreement;
   const { log } = engine;
   const ownLog = settings.directory?.log;
   const disks = new MemberDisks({ me: registry.me, ownLog, ownDisk: diskHealth, helloProtocol });
@@ -180,8 +181,7 @@ function wireCore<Opened extends Engine>(
     cannotWrite: (id: ReplicaId) => disks.cannotWrite(id),
   };
   const acting = (): ReplicaId | undefined => actingReplica(actingSource);
-  const closing = shareable(run.closing);
-  const group = new LocalGroup({ settings, memoryPlan, state, registry, log, leader: acting, closing });
+  const group = newGroup(agreement, acting);
   return {
     ...agreement,
     helloProtocol,
@@ -263,13 +263,27 @@ function viewsOf({ state, memoryPlan }: Foundation, { clock }: ReplicaSettings):
   return () => new ReadView(state, clock, budget, responseHistory(), waitingResponses);
 }
 
+function newGroup(agreement: Agreement, leader: () => ReplicaId | undefined): LocalGroup {
+  const { run, memoryPlan, state, registry, engine } = agreement;
+  const { clock, random, logger, trace, overrides: { pieceBytes, purgeDelayMs } = {} } = agreement.settings;
+  return new LocalGroup({
+    settings: { clock, random, logger, trace, pieceBytes, purgeDelayMs },
+    memoryPlan,
+    state,
+    registry,
+    log: engine.log,
+    leader,
+    closing: shareable(run.closing),
+  });
+}
+
 const newRequestAges = ({ settings, run, state, registry, engine, participation }: Core): RequestAges =>
   new RequestAges({
     state,
     log: engine.log,
     clock: settings.clock,
     closing: shareable(run.closing),
-    limits: keptRequestLimitsOf(settings),
+    limits: keptRequestLimitsOf(settings.overrides ?? {}),
     unixTimeMs: settings.unixTimeMs ?? (() => 0),
     canPropose: () => participation.participates() && (engine.leader?.replica ?? registry.me) === registry.me,
   });

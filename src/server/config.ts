@@ -107,7 +107,7 @@ export interface ReplicaConfig extends NodeConfig {
     | 'reads'
     | 'logLimits'
     | 'stateMemoryBytes'
-    | 'usedHistoryLimitBytes'
+    | 'overrides'
   >;
 }
 
@@ -220,7 +220,7 @@ export function replicaConfig(
         options.stateMemoryBytes ?? fittingStateMemoryBytes(),
       ),
       ...(options.historyLimitBytes !== undefined && {
-        usedHistoryLimitBytes: checkPositive('historyLimitBytes', options.historyLimitBytes),
+        overrides: { usedHistoryLimitBytes: checkPositive('historyLimitBytes', options.historyLimitBytes) },
       }),
       logLimits: {
         slots: checkPositive('logLimitSlots', options.logLimitSlots ?? defaultLogLimits.slots),

@@ -1,6 +1,6 @@
 import type { Interceptor } from '@grpc/grpc-js';
 import type { EngineName } from '../replica/engine/engine.js';
-import type { ReadPath } from '../replica/replica-options.js';
+import type { ReadPath } from '../replica/requests/frontend.js';
 import type { Logger } from '../runtime/logger.js';
 import type { SessionParameters } from '../state/limits.js';
 import type { Disk } from '../storage/disk.js';

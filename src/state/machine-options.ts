@@ -20,19 +20,19 @@ export interface KeyValueStateOptions {
   /** Snapshots record it as their origin. Default: that of the last installed snapshot. */
   readonly clusterId?: string | undefined;
   /** Before the first command; default: the latest. */
-  readonly initialStateVersion?: number;
+  readonly initialStateVersion?: number | undefined;
   /** For tests: the latest version that earlier software applies. */
-  readonly maximumStateVersion?: number;
+  readonly maximumStateVersion?: number | undefined;
   /** For tests: smaller limits of the history, the same on all replicas. */
-  readonly historyLimits?: HistoryLimits;
+  readonly historyLimits?: HistoryLimits | undefined;
   /** For tests: the limit once the versioned store is used. Default: that of `historyLimits`, if they are given. */
-  readonly usedHistoryLimitBytes?: number;
+  readonly usedHistoryLimitBytes?: number | undefined;
   /** For tests: a smaller table of request ids, the same on all replicas. */
   readonly keptRequestLimits?: KeptRequestLimits | undefined;
   /** The voters of a new cluster, the same on all replicas; default: none, for engines that do not vote. */
   readonly members?: readonly Member[];
   /** For tests: a shorter distance from a change of the members to its first slot, the same on all replicas. */
-  readonly changeDistanceSlots?: number;
+  readonly changeDistanceSlots?: number | undefined;
   /** For tests: a lower limit for the cost of a slot, the same on all replicas. */
   readonly slotLimitBytes?: number | undefined;
   /** See `Backend.tombstonesLimitBytes`. */
@@ -41,8 +41,8 @@ export interface KeyValueStateOptions {
   readonly chunkLimitFragments?: number | undefined;
   /** Called at each checkpoint with the digest after `slot`. */
   readonly onCheckpoint?: (slot: Slot, digest: Uint8Array) => void;
-  readonly checkpointIntervalSlots?: number;
-  readonly onApply?: ApplyObserver;
+  readonly checkpointIntervalSlots?: number | undefined;
+  readonly onApply?: ApplyObserver | undefined;
   readonly observer?: LogObserver | undefined;
 }
 

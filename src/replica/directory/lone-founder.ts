@@ -3,10 +3,24 @@
 // The first such Hello stops it, and its directory records that, because the peers may be down at its next start (R27).
 
 import type { ReplicaId } from '../../replicated-log/ids.js';
-import type { PeerRegistry } from '../../replicated-log/peer-registry.js';
+import type { Member, PeerRegistry } from '../../replicated-log/peer-registry.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
+import type { Clock } from '../../runtime/clock.js';
+import type { Logger } from '../../runtime/logger.js';
+import type { DataDirectory } from './data-directory.js';
 import { DirectoryMismatch, recordFounding } from './identity.js';
-import type { ReplicaSettings } from '../replica-options.js';
+
+interface Settings {
+  readonly me: ReplicaId;
+  readonly members: readonly Member[];
+  readonly directory: DataDirectory | undefined;
+  readonly keepCluster?: boolean;
+  readonly listensFirst?: boolean;
+  readonly helloIntervalMs: number;
+  readonly electionTimeoutMs: number;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
 
 const disputed = (witness: string): DirectoryMismatch =>
   new DirectoryMismatch(
@@ -17,7 +31,7 @@ const disputed = (witness: string): DirectoryMismatch =>
   );
 
 /** Applies `keepCluster`, or refuses a directory that a peer has disputed. @throws DirectoryMismatch */
-export async function checkFounding({ directory, keepCluster, logger }: ReplicaSettings): Promise<void> {
+export async function checkFounding({ directory, keepCluster, logger }: Settings): Promise<void> {
   if (directory?.founding !== 'empty' && directory?.founding !== 'disputed') return;
   if (keepCluster) {
     await recordFounding(directory.disk, 'kept');
@@ -32,7 +46,7 @@ export async function checkFounding({ directory, keepCluster, logger }: ReplicaS
 const listeningHellos = 4;
 
 export interface LoneFounderOptions {
-  readonly settings: ReplicaSettings;
+  readonly settings: Settings;
   readonly registry: Pick<PeerRegistry, 'epochs'>;
   /** Whether an earlier start got as far as voting. One that was interrupted while it listened did not. */
   readonly hasVoted: boolean;

@@ -9,11 +9,12 @@ import type { ReplicaId } from '../../replicated-log/ids.js';
 import { includesMajority } from '../../replicated-log/membership.js';
 import type { PeerRegistry } from '../../replicated-log/peer-registry.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
-import { ampleMemory } from '../../runtime/memory-plan.js';
+import type { Clock } from '../../runtime/clock.js';
+import type { Logger } from '../../runtime/logger.js';
 import type { RunningOperation } from '../../storage/watched-disk.js';
+import type { DataDirectory } from '../directory/data-directory.js';
 import type { DiskAllowance } from '../engine/engine.js';
 import type { DiskReport, HelloProtocol } from '../membership/handshake.js';
-import type { ReplicaSettings } from '../replica-options.js';
 
 /** If all disks are slow, the leader must pause before its followers drop its entries. */
 const followerQueueFactor = 1.5;
@@ -28,10 +29,13 @@ const fasterFactor = 4;
 /** Slow disks are not slow at the same moment, so a replica reports a long wait for this time. */
 const recentMs = 60_000;
 
-type Settings = Pick<
-  ReplicaSettings,
-  'directory' | 'diskQueueBytes' | 'helloIntervalMs' | 'clock' | 'logger'
->;
+interface Settings {
+  readonly directory: DataDirectory | undefined;
+  readonly helloIntervalMs: number;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
 type Hellos = Pick<HelloProtocol, 'nextRound' | 'lastHello' | 'contactLimitMs'>;
 
 export class DiskHealth implements DiskAllowance {
@@ -42,15 +46,12 @@ export class DiskHealth implements DiskAllowance {
   #hanging: RunningOperation | undefined;
   #hasFasterMajority = false;
   #hadSpace = true;
-  readonly #queueLimitBytes: number;
 
   constructor(
     private readonly settings: Settings,
     private readonly registry: PeerRegistry,
-    plan = ampleMemory,
-  ) {
-    this.#queueLimitBytes = settings.diskQueueBytes ?? plan.bytesFor('diskQueue');
-  }
+    private readonly queueLimitBytes: number,
+  ) {}
 
   get isHanging(): boolean {
     return this.#hanging !== undefined;
@@ -62,11 +63,11 @@ export class DiskHealth implements DiskAllowance {
   }
 
   get mayPropose(): boolean {
-    return this.#queuedBytes() <= this.#queueLimitBytes;
+    return this.#queuedBytes() <= this.queueLimitBytes;
   }
 
   get mayAccept(): boolean {
-    return !this.isWithdrawn && this.#queuedBytes() <= followerQueueFactor * this.#queueLimitBytes;
+    return !this.isWithdrawn && this.#queuedBytes() <= followerQueueFactor * this.queueLimitBytes;
   }
 
   get mayLead(): boolean {

@@ -1,6 +1,7 @@
 import type { Caller } from '../../replicated-log/authors-wire.js';
 import { needsCredentials } from '../../state/auth/auth.js';
 import { encodeCommand } from '../../state/parts/command.js';
+import type { SessionParameters } from '../../state/limits.js';
 import type { Result } from '../../state/operation.js';
 import type { KeyValueStateMachine } from '../../state/machine.js';
 import type { ReplicaId, Slot } from '../../replicated-log/ids.js';
@@ -12,17 +13,18 @@ import {
   type MemberCommand,
   type Membership,
 } from '../../replicated-log/membership.js';
-import type { PeerRegistry } from '../../replicated-log/peer-registry.js';
+import type { Member, PeerRegistry } from '../../replicated-log/peer-registry.js';
+import type { PeerUrlSettings } from '../../replicated-log/peer-urls.js';
 import type { ReplicatedLog } from '../../replicated-log/replicated-log.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import type { Clock } from '../../runtime/clock.js';
 import { Listeners } from '../../runtime/events.js';
 import { Hasher } from '../../runtime/hash.js';
-import type { ReplicaSettings } from '../replica-options.js';
+import type { Logger } from '../../runtime/logger.js';
 import { RemovedFromCluster } from './admission.js';
 import { AutomaticChanges } from './automatic-changes.js';
 import { MembershipChanges } from './changes.js';
-import type { Hello } from './handshake.js';
+import type { Hello, MemberListing } from './handshake.js';
 import { MemberOperations } from './operations.js';
 
 /** The epochs that the state names. */
@@ -34,7 +36,17 @@ export const epochsOf = (state: KeyValueStateMachine): Epochs => ({
 });
 
 export interface MembershipManagerOptions {
-  readonly settings: ReplicaSettings;
+  readonly settings: {
+    /** The voters before the first change. */
+    readonly members: readonly Member[];
+    readonly sessionParameters: SessionParameters;
+    readonly lacksAccessFile?: boolean;
+    readonly listing?: MemberListing | undefined;
+    readonly loneClusterId?: string | undefined;
+    readonly peerUrls?: PeerUrlSettings | undefined;
+    readonly helloIntervalMs: number;
+    readonly logger: Logger;
+  };
   readonly engine: string;
   readonly initialStateVersion: number;
   readonly registry: PeerRegistry;

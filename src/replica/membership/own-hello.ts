@@ -1,22 +1,30 @@
 import type { PeerRegistry } from '../../replicated-log/peer-registry.js';
 import type { KeyValueStateMachine } from '../../state/machine.js';
 import { stateVersions } from '../../state/versions.js';
-import type { ReplicaSettings } from '../replica-options.js';
 import type { Hello } from './handshake.js';
 
+interface Settings extends Pick<Hello, 'members' | 'sessionParameters' | 'proposedLimits' | 'listing'> {
+  readonly directory:
+    | { readonly initialStateVersion: number; readonly log: { readonly hasSpace: boolean } }
+    | undefined;
+  readonly initialStateVersion?: number;
+  readonly holdStateVersion?: boolean;
+  readonly overrides?: { readonly maximumStateVersion?: number };
+}
+
 /** The state version before slot 0. */
-export const initialStateVersionOf = ({ directory, initialStateVersion }: ReplicaSettings): number =>
+export const initialStateVersionOf = ({ directory, initialStateVersion }: Settings): number =>
   directory?.initialStateVersion ?? initialStateVersion ?? stateVersions.maximum;
 
 /** The latest state version that a replica agrees to. While it holds, it still applies a raise that the log contains. */
-export function maximumStateVersionOf(settings: ReplicaSettings, state: KeyValueStateMachine): number {
-  const { holdStateVersion, maximumStateVersion = stateVersions.maximum } = settings;
-  return holdStateVersion ? state.stateVersion : maximumStateVersion;
+export function maximumStateVersionOf(settings: Settings, state: KeyValueStateMachine): number {
+  const { maximumStateVersion = stateVersions.maximum } = settings.overrides ?? {};
+  return settings.holdStateVersion ? state.stateVersion : maximumStateVersion;
 }
 
 /** Creates a replica's Hello from its settings, its peers, its state, its log, and what its other parts report. */
 export const ownHello = (
-  settings: ReplicaSettings,
+  settings: Settings,
   registry: PeerRegistry,
   state: KeyValueStateMachine,
   { lastSlot, applied }: Pick<Hello, 'lastSlot' | 'applied'>,

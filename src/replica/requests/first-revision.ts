@@ -6,11 +6,12 @@
 
 import type { ReplicatedLog } from '../../replicated-log/replicated-log.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
+import type { Clock } from '../../runtime/clock.js';
+import type { Logger } from '../../runtime/logger.js';
 import { isProvisional } from '../../state/administration.js';
 import { encodeCommand } from '../../state/parts/command.js';
 import type { KeyValueStateMachine } from '../../state/machine.js';
 import { clockProblem, revisionAt } from '../clock-revision.js';
-import type { ReplicaSettings } from '../replica-options.js';
 import { outsideCluster } from './call-errors.js';
 
 const retryMs = 20;
@@ -19,7 +20,11 @@ export class FirstRevision {
   constructor(
     private readonly state: Pick<KeyValueStateMachine, 'administration'>,
     private readonly log: Pick<ReplicatedLog<unknown>, 'propose'>,
-    private readonly settings: Pick<ReplicaSettings, 'clock' | 'logger' | 'unixTimeMs'>,
+    private readonly settings: {
+      readonly clock: Clock;
+      readonly logger: Logger;
+      readonly unixTimeMs?: () => number;
+    },
   ) {}
 
   get isPending(): boolean {

@@ -32,11 +32,13 @@ import type { Origin } from '../queue/origin.js';
 import { costOfWrite, keyCost, type CostedState } from '../queue/cost.js';
 import type { Lane, Place } from '../queue/lane.js';
 import { noCharges, waitForRate, type Charge } from '../queue/write-rates.js';
-import type { ReadPath } from '../replica-options.js';
 import { RequestQueue, type RequestQueueOptions } from '../queue/request-queue.js';
 import type { RequestAges } from './request-ages.js';
 import { ServerSession } from './server-session.js';
 import type { Frontend, Proposal } from './proposal.js';
+
+/** How reads are made linearizable: by a quorum read barrier, or by a log entry. */
+export type ReadPath = 'barrier' | 'log';
 
 export type ProposableLog = Pick<ReplicatedLog<Result>, 'propose' | 'readBarrier'>;
 

@@ -19,7 +19,9 @@ import { anySignal } from '../../runtime/abort.js';
 import { Cancellation, type CancelSignal } from '../../runtime/cancellation.js';
 import type { Clock } from '../../runtime/clock.js';
 import { Listeners } from '../../runtime/events.js';
+import type { Logger } from '../../runtime/logger.js';
 import type { MemoryPlan } from '../../runtime/memory-plan.js';
+import type { Random } from '../../runtime/random.js';
 import { TimeSlices } from '../../runtime/time-slices.js';
 import { encodeCommand } from '../../state/parts/command.js';
 import type { KeyValueStateMachine } from '../../state/machine.js';
@@ -36,15 +38,20 @@ import { neededBytesOf, spareBytesOf } from '../../state/shards/room.js';
 import type { SavedKeys } from '../../state/snapshot/saved-keys.js';
 import { invalidArgument, logCallError } from '../requests/call-errors.js';
 import type { FollowChanges } from '../change-follower.js';
-import type { ReplicaSettings } from '../replica-options.js';
 import { RequestSampler } from './request-sampler.js';
 import { Tasks } from './tasks.js';
 
 export interface LocalGroupOptions {
-  readonly settings: Pick<
-    ReplicaSettings,
-    'clock' | 'random' | 'logger' | 'pieceBytes' | 'purgeDelayMs' | 'trace'
-  >;
+  readonly settings: {
+    readonly clock: Clock;
+    readonly random: Random;
+    readonly logger: Logger;
+    readonly trace?: ((event: string) => void) | undefined;
+    /** For tests: smaller pieces of a move between groups. */
+    readonly pieceBytes?: number | undefined;
+    /** For tests: an earlier purge of the keys that have moved away. */
+    readonly purgeDelayMs?: number | undefined;
+  };
   readonly memoryPlan: MemoryPlan;
   readonly state: KeyValueStateMachine;
   readonly registry: PeerRegistry;

@@ -1,8 +1,9 @@
 import { CallError } from '../../rpc/call-error.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
+import type { Clock } from '../../runtime/clock.js';
 import { errorMessage } from '../../runtime/errors.js';
+import type { Logger } from '../../runtime/logger.js';
 import { ReadExpired } from '../../runtime/table.js';
-import type { ReplicaSettings } from '../replica-options.js';
 
 const retryMs = 200;
 
@@ -11,7 +12,7 @@ export class Tasks {
   readonly #running = new Set<string>();
 
   constructor(
-    private readonly settings: Pick<ReplicaSettings, 'clock' | 'logger'>,
+    private readonly settings: { readonly clock: Clock; readonly logger: Logger },
     private readonly closing: CancelSignal,
   ) {}
 

@@ -355,6 +355,7 @@ export class VotingCluster implements SimulatedCluster, Operator {
     recording?.add({ kind: 'member', host: host.machine.host, id, voters });
     const retire = () => this.#retire(host.machine, 'it does not take part');
     const logger = hostLogger(host, this.#simulation, this.#period.engine.monitor, retire, trails);
+    const { maximumStateVersion, ...installation } = this.software.on(host.machine);
     const settings: ReplicaSettings = {
       members: this.#members,
       ...(host.joined && { knownMembers: host.joined.cluster.members }),
@@ -363,30 +364,13 @@ export class VotingCluster implements SimulatedCluster, Operator {
       incarnation: directory.directoryId,
       sessionParameters: this.#options.sessionParameters,
       proposedLimits: this.#options.proposedLimits,
-      ...this.software.on(host.machine),
-      chunkLimitFragments: this.software.chunkLimitFragments,
-      ...history,
-      usedHistoryLimitBytes: this.#options.usedHistoryLimitBytes ?? history.usedHistoryLimitBytes,
-      changeDistanceSlots: this.#options.changeDistanceSlots ?? shortDistanceSlots,
+      ...installation,
       directory,
       trail: trails && { ...trailLimits, disk: host.machine.disk },
       rebuild: false,
       stateMemoryBytes: this.#options.stateMemoryBytes,
-      diskQueueBytes: this.#options.diskQueueBytes,
       logLimits: this.#options.logLimits,
-      checkpointIntervalSlots: this.#options.checkpointIntervalSlots,
-      slotLimitBytes: this.#options.slotLimitBytes,
-      keptRequestLimits: this.#options.keptRequestLimits,
-      sliceLimits: this.#options.sliceLimits,
-      pieceBytes: this.#options.group?.pieceBytes,
-      purgeDelayMs: this.#options.group?.purgeDelayMs,
       reads: this.#options.reads,
-      onApplied: (slot, commands, results) => {
-        recording?.add({ kind: 'applied', host: host.machine.host, slot, commands });
-        voters.observe(slot, commands, results);
-        applyOrder.observe(slot, commands, results);
-        this.#options.onApplied?.(slot, commands, results);
-      },
       helloIntervalMs,
       roundTimeoutMs,
       electionTimeoutMs: this.#options.electionTimeoutMs ?? electionTimeoutMs,
@@ -395,6 +379,26 @@ export class VotingCluster implements SimulatedCluster, Operator {
       random,
       logger: recordingLogger(recording, host.machine.host, logger),
       onFailure: (error) => this.#onServerStopped(host, process, error),
+      overrides: {
+        maximumStateVersion,
+        chunkLimitFragments: this.software.chunkLimitFragments,
+        ...history,
+        usedHistoryLimitBytes: this.#options.usedHistoryLimitBytes ?? history.usedHistoryLimitBytes,
+        changeDistanceSlots: this.#options.changeDistanceSlots ?? shortDistanceSlots,
+        diskQueueBytes: this.#options.diskQueueBytes,
+        checkpointIntervalSlots: this.#options.checkpointIntervalSlots,
+        slotLimitBytes: this.#options.slotLimitBytes,
+        keptRequestLimits: this.#options.keptRequestLimits,
+        sliceLimits: this.#options.sliceLimits,
+        pieceBytes: this.#options.group?.pieceBytes,
+        purgeDelayMs: this.#options.group?.purgeDelayMs,
+        onApplied: (slot, commands, results) => {
+          recording?.add({ kind: 'applied', host: host.machine.host, slot, commands });
+          voters.observe(slot, commands, results);
+          applyOrder.observe(slot, commands, results);
+          this.#options.onApplied?.(slot, commands, results);
+        },
+      },
     };
     const opened = await this.#period.engine.open(settings, this.#transportFrom(host, process));
     for (const vote of opened.openVotes())

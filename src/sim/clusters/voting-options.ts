@@ -1,7 +1,8 @@
 import type { ConnectToGroup } from '../../api/shards/links.js';
 import type { EngineName } from '../../replica/engine/engine.js';
 import type { Replica } from '../../replica/replica.js';
-import type { ReadPath, ReplicaSettings } from '../../replica/replica-options.js';
+import type { ReplicaSettings, TestOverrides } from '../../replica/replica-options.js';
+import type { ReadPath } from '../../replica/requests/frontend.js';
 import type { ApplyObserver } from '../../state/machine.js';
 import type { DiskLatency } from '../core/machine.js';
 import type { SimulatedProcess } from '../core/process.js';
@@ -21,15 +22,10 @@ export interface GroupOptions {
   readonly onStarted: (replica: Replica) => void;
 }
 
-export interface VotingClusterOptions extends Pick<
-  ReplicaSettings,
-  | 'proposedLimits'
-  | 'stateMemoryBytes'
-  | 'slotLimitBytes'
-  | 'keptRequestLimits'
-  | 'diskQueueBytes'
-  | 'usedHistoryLimitBytes'
-> {
+export interface VotingClusterOptions
+  extends
+    Pick<ReplicaSettings, 'proposedLimits' | 'stateMemoryBytes'>,
+    Pick<TestOverrides, 'slotLimitBytes' | 'keptRequestLimits' | 'diskQueueBytes' | 'usedHistoryLimitBytes'> {
   readonly engine: EngineName;
   readonly replicaCount: number;
   readonly sessionParameters: SessionParameters;

@@ -51,7 +51,7 @@ export const upgradeMutants: readonly Mutant[] = [
       {
         file: 'replica/membership/own-hello.js',
         find: 'maximumStateVersion: maximumStateVersionOf(settings, state),',
-        replace: 'maximumStateVersion: settings.maximumStateVersion,',
+        replace: 'maximumStateVersion: settings.overrides?.maximumStateVersion,',
       },
     ],
   },
