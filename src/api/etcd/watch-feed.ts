@@ -39,8 +39,6 @@ export interface Watcher {
   readonly large?: LargeReceiver | undefined;
   /** The history has lost changes that the watcher has not received. The feed has forgotten the watcher. */
   onCompacted(compactRevision: number): void;
-  /** Called if this group lacks the changes from `next` on, after the feed has forgotten the watcher. Default: their owners feed it. */
-  onMoved?(): void;
   /** The watcher has received everything, and waits for new changes. */
   onCaughtUp?(revision: number): void;
   /** Whether the watcher needs the version before each change. */
@@ -52,6 +50,12 @@ interface LargeReceiver {
   readonly limitBytes: number;
   /** As `Watcher.receive`, but the feed pauses the watcher in either case. */
   receive(large: LargeRevision): boolean;
+}
+
+/** The state in which a watch begins. */
+export interface WatchStart {
+  readonly revision: number;
+  readonly compactRevision: number;
 }
 
 type Selection = Pick<Watcher, 'range' | 'accepts' | 'hasPrevious'>;
@@ -333,6 +337,16 @@ export class WatchFeed {
     return this.#live.isInLongRevision || this.#past.isInLongRevision;
   }
 
+  /** Resolves when a watch can begin. Returns undefined if it can begin at once, in the local state. */
+  prepare(_range: KeyRange, _startRevision: number, _signal: CancelSignal): Promise<WatchStart> | undefined {
+    return undefined;
+  }
+
+  /** Whether the events of a watcher take memory of their own, instead of referring to the store. */
+  deliversCopies(_watcher: Watcher): boolean {
+    return false;
+  }
+
   /** Feeds a watcher from its revision `next` on, which can be in the future. */
   add(watcher: Watcher): void {
     const view = this.backend.view();
@@ -362,8 +376,20 @@ export class WatchFeed {
     return this.#live.positionOf(watcher) ?? this.#past.positionOf(watcher) ?? watcher.next;
   }
 
+  /**
+   * Reports a revision through which the watchers have received everything, or nothing if one is behind. A report that names a watcher
+   * holds for that one only, and can come later.
+   */
+  requestProgress<Each extends Watcher>(
+    watchers: readonly Each[],
+    report: (revision: number, only?: Each) => void,
+  ): void {
+    const revision = this.#progressOf(watchers);
+    if (revision !== undefined) report(revision);
+  }
+
   /** The present revision, if all these watchers have received everything up to it. */
-  progressOf(watchers: Iterable<Watcher>): number | undefined {
+  #progressOf(watchers: Iterable<Watcher>): number | undefined {
     const view = this.backend.view();
     if (this.#live.watchers.size === 0) return undefined;
     if (
@@ -513,17 +539,4 @@ export class WatchFeed {
     this.#waiting.clear();
     this.#past.begin(first);
   }
-}
-
-export interface WatchStart {
-  readonly revision: number;
-  readonly compactRevision: number;
-}
-
-/** A feed, with what it has in addition if keys can be in other groups. */
-export interface WatchSource extends WatchFeed {
-  /** The watchers that are not fed from the local history. */
-  readonly spread?: ReadonlyMap<Watcher, { requestProgress(onProgress: (revision: number) => void): void }>;
-  /** Returns undefined if a watch can start from the local state. */
-  prepare?(range: KeyRange, startRevision: number, signal: CancelSignal): Promise<WatchStart> | undefined;
 }

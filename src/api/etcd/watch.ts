@@ -22,7 +22,7 @@ import { responseInFragments, responseInParts } from './large-revision-wire.js';
 import { ChangesCompacted, isUnreadable, type LargeRevision } from './large-revision.js';
 import { rangeOf } from './range.js';
 import { nearestExact } from './transaction-wire.js';
-import { WatchFeed, type Watcher, type WatchSource, type WatchStart } from './watch-feed.js';
+import { WatchFeed, type Watcher, type WatchStart } from './watch-feed.js';
 import { WatchOutbox, type Transmit } from './watch-outbox.js';
 import { defaultWatchSettings } from './watch-settings.js';
 import { WatchTurns } from './watch-turns.js';
@@ -48,7 +48,7 @@ export class WatchApi {
     readonly backend: Pick<ServiceBackend, 'identity' | 'view' | 'stateChanged'>,
     readonly clock: Clock,
     readonly settings = defaultWatchSettings,
-    readonly feed: WatchSource = new WatchFeed(backend, clock, settings),
+    readonly feed = new WatchFeed(backend, clock, settings),
   ) {
     this.headers = new Headers(backend);
   }
@@ -144,7 +144,7 @@ export class WatchStream {
   /** A response is missing, so nothing more may be sent. */
   #hasFailed = false;
   readonly #closed = new Cancellation();
-  /** Defined while a new watch waits for other groups, or for the first revision. */
+  /** Defined while a new watch waits for the feed, or for the first revision. */
   #queued: Queued[] | undefined;
   #unsentBytes = 0;
   /** The part of that from watches with little in transit. It has the same limit by itself, so others cannot use up its room. */
@@ -228,7 +228,7 @@ export class WatchStream {
       this.#send(view.revision, { watchId: noWatchId, created: true, canceled: true, cancelReason });
       return;
     }
-    const prepared = this.api.feed.prepare?.(range, nearestExact(options.startRevision), this.#closed);
+    const prepared = this.api.feed.prepare(range, nearestExact(options.startRevision), this.#closed);
     if (prepared === undefined) this.#start(options, range, view);
     else void this.#continueAfter(prepared, (start) => this.#start(options, range, start));
   }
@@ -421,7 +421,7 @@ export class WatchStream {
       const cancellation = this.#removeIfCompacted(watch, revision, error);
       if (cancellation !== undefined) return transmit(() => cancellation);
       if (hasBegun) throw error;
-      // The keys have moved, or their group is unavailable. The feed looks for the revision again.
+      // The source of the events is unavailable. The feed looks for the revision again.
       api.feed.delete(watch);
       watch.next = revision;
       await api.clock.sleep(retryMs, this.#closed);
@@ -479,9 +479,9 @@ export class WatchStream {
     return watch.unsentBytes + addedBytes <= lightShare * this.api.settings.unsentLimitBytes;
   }
 
-  /** Events of another group are copies. While the connection is backed up, long ones stay with the feed, which can drop them. */
+  /** While the connection is backed up, long copies of events stay with the feed, which can drop them. */
   #postponesCopies(watch: Watch, events: readonly StoreEvent[]): boolean {
-    if (this.call.flow?.isBackedUp !== true || this.api.feed.spread?.has(watch) !== true) return false;
+    if (this.call.flow?.isBackedUp !== true || !this.api.feed.deliversCopies(watch)) return false;
     if (bytesOf(events) <= shortCopyBytes) return false;
     // The stream has no response in transit, so this one marks its turn.
     this.#queueResponse(() => undefined, replyOverheadBytes);
@@ -551,25 +551,14 @@ export class WatchStream {
    * answer asks again.
    */
   #reportProgress(watchId: bigint, watches: readonly Watch[]): void {
-    const { spread } = this.api.feed;
-    if (spread === undefined || !watches.some((watch) => spread.has(watch))) {
-      const revision = this.api.feed.progressOf(watches);
-      this.#sendProgress(watchId, watches, revision);
-      return;
-    }
-    // Watches of different groups stand at different revisions (S21).
-    for (const watch of watches) {
-      if (!spread.has(watch)) this.#reportProgress(watch.id, [watch]);
-      spread
-        .get(watch)
-        ?.requestProgress((reached) =>
-          this.#sendProgress(this.#watches.size === 1 ? watchId : watch.id, [watch], reached),
-        );
-    }
+    this.api.feed.requestProgress(watches, (revision, watch) => {
+      if (watch === undefined) this.#sendProgress(watchId, watches, revision);
+      else this.#sendProgress(this.#watches.size === 1 ? watchId : watch.id, [watch], revision);
+    });
   }
 
-  #sendProgress(watchId: bigint, watches: readonly Watch[], revision: number | undefined): void {
-    if (revision === undefined || this.#isFull()) return;
+  #sendProgress(watchId: bigint, watches: readonly Watch[], revision: number): void {
+    if (this.#isFull()) return;
     if (watches.some(({ options, isBusy }) => isBusy || options.startRevision > revision)) return;
     this.#sendReply({ header: this.api.headers.encodedAt(revision), watchId }, this.#watches.get(watchId));
   }

@@ -66,10 +66,7 @@ export const followChanges =
       },
       async confirm(onConfirmed): Promise<void> {
         await barrier();
-        const spread = feed.spread.get(watcher);
-        spread?.requestProgress(onConfirmed);
-        const reached = spread === undefined ? feed.progressOf([watcher]) : undefined;
-        if (reached !== undefined) onConfirmed(reached);
+        feed.requestProgress([watcher], (revision) => onConfirmed(revision));
       },
     };
   };

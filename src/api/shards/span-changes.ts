@@ -18,6 +18,7 @@ import { keyRangeOf, partsIn, type Span } from '../../state/mvcc/spans.js';
 import { ChangesCompacted, cursorAt, type Page } from '../etcd/large-revision.js';
 import type { Watcher, WatchFeed } from '../etcd/watch-feed.js';
 import { eventBytes, versionBytes } from '../etcd/watch-wire.js';
+import type { RoutedWatcher } from './routed-feed.js';
 
 /** Half of the time after which a stream between groups gives up a call. */
 const pollLimitMs = 5000;
@@ -160,7 +161,7 @@ export class SpanChanges {
         limitBytes: feed.settings.pageBytes,
         receive: ({ revision, cursor }) => settle({ events: [], through: revision, cursor }),
       };
-      const watcher: Watcher = {
+      const watcher: RoutedWatcher = {
         range: span.end === `${span.start}\0` ? { key: span.start, end: undefined } : keyRangeOf(span),
         next: fromRevision,
         hasPrevious,

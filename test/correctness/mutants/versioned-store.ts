@@ -114,9 +114,9 @@ export const versionedStoreMutants: readonly Mutant[] = [
     ],
     edits: [
       {
-        file: 'api/etcd/watch.js',
-        find: 'const revision = this.api.feed.progressOf(watches);',
-        replace: 'const { revision } = this.api.backend.view();',
+        file: 'api/etcd/watch-feed.js',
+        find: 'const revision = this.#progressOf(watchers);',
+        replace: 'const { revision } = this.backend.view();',
       },
     ],
   },
