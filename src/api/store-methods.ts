@@ -1,3 +1,4 @@
+import type { UpgradePhase } from '../replica/membership/closed-phase.js';
 import type { ServiceBackend, VotingBackend } from '../replica/service-backend.js';
 import type { AccessControl } from './access/access-control.js';
 import { importMethod } from './admin/import.js';
@@ -59,9 +60,16 @@ const keyServices = /^\/(etcdserverpb\.KV|synod\.kv\.v1\.KVService)\//;
 /** All methods that clients call on a replica, in a real process and in a simulated one. */
 export function storeMethods(options: StoreMethodsOptions): StoreMethods {
   const { replica, operations } = options;
-  if (replica.voting !== undefined) return votingMethods(replica.voting, options);
+  if (replica.voting !== undefined)
+    return whileOpen(replica.voting.phase, votingMethods(replica.voting, options));
   const methods = [...keyValueMethods(replica, taskRunner(replica), operations), ...adminMethods(replica)];
   return { methods, peerMethods: [], watches: undefined };
+}
+
+/** Closes all methods, to clients and to other groups, until the replica has a state version that this release serves. */
+function whileOpen(phase: UpgradePhase, all: StoreMethods): StoreMethods {
+  const gated = (method: Method): Method => ({ ...method, phase });
+  return { ...all, methods: all.methods.map(gated), peerMethods: all.peerMethods.map(gated) };
 }
 
 function votingMethods(

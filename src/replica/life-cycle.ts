@@ -28,14 +28,14 @@ export class LifeCycle {
   }
 
   start(): void {
-    const { admission, helloProtocol, engine, snapshots, leaseExpiry, membership } = this.parts;
+    const { admission, helloProtocol, engine, snapshots, diskHealth, phase, run } = this.parts;
     admission.start();
     helloProtocol.start();
     engine.start();
     snapshots.start();
-    leaseExpiry.start();
-    membership.start();
-    this.#startDuties();
+    void diskHealth.watch(helloProtocol, run.closing);
+    phase.run().catch(run.fail);
+    phase.whenOpen(() => this.#startDuties());
   }
 
   /** Requests in flight fail with an unknown outcome, queued ones as not executed. */
@@ -55,15 +55,15 @@ export class LifeCycle {
     if (this.#lastHellos !== undefined) await this.#lastHellos;
   }
 
-  /** Starts the loops that need no closing, because they end with the signal. */
+  /** Starts all that proposes commands. The loops end with the signal. */
   #startDuties(): void {
-    const { settings, state, registry, helloProtocol, firstRevision, diskHealth, acting, precedence } =
-      this.parts;
+    const { settings, state, registry, helloProtocol, firstRevision, acting, precedence } = this.parts;
     const { log } = this.parts.engine;
     const { closing } = this.parts.run;
     const isServing = this.parts.participation.participates;
+    this.parts.leaseExpiry.start();
+    this.parts.membership.start();
     void firstRevision.run(isServing, closing);
-    void diskHealth.watch(helloProtocol, closing);
     void raiseStateVersion({
       current: () => state.stateVersion,
       maximum: maximumStateVersionOf(settings, state),

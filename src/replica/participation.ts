@@ -4,12 +4,14 @@ import type { VoteGuard } from '../replicated-log/vote-guard.js';
 import type { Engine } from './engine/engine.js';
 import type { DiskHealth } from './health/disk-health.js';
 import type { MemberDisks } from './health/member-disks.js';
+import type { UpgradePhase } from './membership/closed-phase.js';
 import type { HelloProtocol } from './membership/handshake.js';
 import type { RunState } from './run-state.js';
 import type { LocalGroup } from './shards/local-group.js';
 
 export interface ParticipationOptions {
   readonly run: Pick<RunState, 'closing' | 'isSuspended'>;
+  readonly phase: UpgradePhase;
   readonly registry: PeerRegistry;
   readonly engine: Pick<Engine, 'isReady'>;
   readonly voteGuard: Pick<VoteGuard, 'canVote'>;
@@ -42,7 +44,8 @@ export class Participation {
 
   /** Why the cluster cannot execute requests, as far as this replica can see; empty if it can. */
   outage(): string {
-    const { registry, group, helloProtocol, engine, disks } = this.options;
+    const { phase, registry, group, helloProtocol, engine, disks } = this.options;
+    if (!phase.isOpen) return phase.trouble;
     const { exclusion } = group;
     if (exclusion !== undefined) return exclusion;
     if (!registry.hasActiveMajority(helloProtocol.contactLimitMs))

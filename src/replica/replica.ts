@@ -34,6 +34,7 @@ export class Replica<Opened extends Engine = Engine> {
   readonly registry: Parts['registry'];
   readonly frontend: Parts['frontend'];
   readonly queue: Parts['frontend']['queue'];
+  readonly phase: Parts['phase'];
   readonly group: Parts['group'];
   readonly handover: Parts['handover'];
   readonly memoryPlan: Parts['memoryPlan'];
@@ -70,6 +71,7 @@ export class Replica<Opened extends Engine = Engine> {
     this.registry = parts.registry;
     this.frontend = parts.frontend;
     this.queue = parts.frontend.queue;
+    this.phase = parts.phase;
     this.group = parts.group;
     this.handover = parts.handover;
     this.memoryPlan = parts.memoryPlan;

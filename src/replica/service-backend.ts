@@ -10,6 +10,7 @@ import type { StateView } from '../state/snapshot/writer.js';
 import type { Membership } from '../replicated-log/membership.js';
 import type { Trail } from '../trail/trail.js';
 import type { Handover } from './engine/handover.js';
+import type { UpgradePhase } from './membership/closed-phase.js';
 import type { HelloProtocol } from './membership/handshake.js';
 import type { MemberOperations } from './membership/operations.js';
 import type { RequestQueue } from './queue/request-queue.js';
@@ -82,6 +83,7 @@ export interface VotingBackend extends ServiceBackend {
   readonly stateFile: { defragment(): Promise<void> } | undefined;
   /** Undefined unless the replica keeps one. */
   readonly trail: Trail | undefined;
+  readonly phase: UpgradePhase;
   readonly group: LocalGroup;
   readonly loggedIn: Listeners<[Login]>;
   readonly handover: Pick<Handover, 'moveTo'>;

@@ -33,6 +33,7 @@ import { ReadProbe } from './health/read-probe.js';
 import { LeaseExpiry } from './leases/expiry.js';
 import { PendingRenewals } from './leases/pending-renewals.js';
 import { VotingAdmission } from './membership/admission.js';
+import { ClosedPhase } from './membership/closed-phase.js';
 import { HelloProtocol, type Hello } from './membership/handshake.js';
 import { LoneFounder } from './directory/lone-founder.js';
 import { MembershipManager } from './membership/manager.js';
@@ -67,6 +68,7 @@ interface Agreement<Opened extends Engine = Engine> extends Foundation {
 /** Adds what the replica knows of the others. The remaining parts are built on this. */
 interface Core<Opened extends Engine = Engine> extends Agreement<Opened> {
   readonly helloProtocol: HelloProtocol;
+  readonly phase: ClosedPhase;
   readonly disks: MemberDisks;
   /** See `actingReplica`. */
   readonly acting: () => ReplicaId | undefined;
@@ -104,6 +106,7 @@ export function wire<Link extends object, Recovered extends RecoveredEngine, Ope
     intervalMs: options.helloIntervalMs,
     recordPeer: async (peer, incarnation) => membershipStore?.recordPeer(peer, incarnation),
     ownHello: () => helloOf(parts),
+    standingOf: (peer, hello) => parts.phase.standingOf(peer, hello),
     onHello: (peer, hello, askedMs) => deliverHello(parts, peer, hello, askedMs),
     onFormerPeer: (peer) => parts.loneFounder.onFormerPeer(peer),
     onOutcome: (peer, outcome) => parts.admission.onHelloOutcome(peer, outcome, hasJoined(options)),
@@ -181,16 +184,19 @@ function wireCore<Opened extends Engine>(
     cannotWrite: (id: ReplicaId) => disks.cannotWrite(id),
   };
   const acting = (): ReplicaId | undefined => actingReplica(actingSource);
-  const group = newGroup(agreement, acting);
+  const phase = newPhase(agreement, helloProtocol);
+  const group = newGroup(agreement, phase, acting);
   return {
     ...agreement,
     helloProtocol,
+    phase,
     disks,
     acting,
     precedence: () => precedenceOf(registry, engine),
     group,
     participation: new Participation({
       run,
+      phase,
       registry,
       engine,
       voteGuard,
@@ -263,7 +269,7 @@ function viewsOf({ state, memoryPlan }: Foundation, { clock }: ReplicaSettings):
   return () => new ReadView(state, clock, budget, responseHistory(), waitingResponses);
 }
 
-function newGroup(agreement: Agreement, leader: () => ReplicaId | undefined): LocalGroup {
+function newGroup(agreement: Agreement, phase: ClosedPhase, leader: () => ReplicaId | undefined): LocalGroup {
   const { run, memoryPlan, state, registry, engine } = agreement;
   const { clock, random, logger, trace, overrides: { pieceBytes, purgeDelayMs } = {} } = agreement.settings;
   return new LocalGroup({
@@ -272,10 +278,24 @@ function newGroup(agreement: Agreement, leader: () => ReplicaId | undefined): Lo
     state,
     registry,
     log: engine.log,
+    phase,
     leader,
     closing: shareable(run.closing),
   });
 }
+
+const newPhase = (agreement: Agreement, helloProtocol: HelloProtocol): ClosedPhase =>
+  new ClosedPhase({
+    state: agreement.state,
+    registry: agreement.registry,
+    helloProtocol,
+    voteGuard: agreement.voteGuard,
+    log: agreement.engine.log,
+    maximumStateVersion: agreement.settings.overrides?.maximumStateVersion,
+    clock: agreement.settings.clock,
+    logger: agreement.settings.logger,
+    closing: shareable(agreement.run.closing),
+  });
 
 const newRequestAges = ({ settings, run, state, registry, engine, participation }: Core): RequestAges =>
   new RequestAges({
@@ -296,6 +316,7 @@ function newMembership(core: Core): MembershipManager {
     initialStateVersion: initialStateVersionOf(settings),
     registry: core.registry,
     state: core.state,
+    phase: core.phase,
     log: core.engine.log,
     precedence: core.precedence,
     isServing: core.participation.participates,
@@ -403,6 +424,7 @@ function newAdmission(core: Core, membership: MembershipManager, loneFounder: Lo
     isRestored: settings.directory?.founding === 'restored',
     isReserved: (peer) => isReserved(state.membership, peer),
     recordConfirmation: async () => {
+      core.phase.checkPeers();
       if (loneFounder.isListening) await loneFounder.listen();
       return membershipStore?.recordConfirmation();
     },

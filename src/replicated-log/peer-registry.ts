@@ -335,6 +335,12 @@ export class PeerRegistry {
     record.behindSlots = Math.max(0, (this.decidedThrough ?? -1) - (header.decidedThrough ?? -1));
   }
 
+  /** Refuses all messages of a peer but Hellos, until its next one. */
+  withdrawHandshake(peer: ReplicaId): void {
+    const record = this.#records.get(peer);
+    if (record !== undefined) record.isHandshakeComplete = false;
+  }
+
   /** Records that a peer is alive, although its next message is still on its way. */
   markContact(peer: ReplicaId): void {
     const record = this.#records.get(peer);

@@ -62,6 +62,7 @@ export type LogEvent =
   | 'replica-stopped'
   | 'replica-suspended'
   | 'state-diverged'
+  | 'upgrade-pending'
   | 'state-version-raised'
   | 'limits-changed'
   | 'no-space-alarm'

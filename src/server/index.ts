@@ -37,6 +37,7 @@ export { UnusableDirectory } from '../nodejs/directory.js';
 export { DirectoryInUse } from '../nodejs/directory-lock.js';
 export { DirectoryMismatch } from '../replica/directory/identity.js';
 export { ForeignCluster, RemovedFromCluster, UnknownIncarnation } from '../replica/membership/admission.js';
+export { EarlierRelease } from '../replica/membership/closed-phase.js';
 export { StorageDamage, StorageFailure } from '../storage/errors.js';
 
 // An error would also stop the programs that import only the client from `synod`.

@@ -111,6 +111,27 @@ export async function runReplica(config: ReplicaConfig): Promise<VotingReplica> 
     await Promise.race([backingUp, sleep(backupsCloseLimitMs, undefined, { ref: false })]);
     backupThread?.close();
   };
+  const startDuties = (open: Replica): void => {
+    new RelayKeeper({
+      replica: open,
+      relay: node.relay,
+      route: config.relay && routeOf(config.relay, config.peerAddress),
+      clock: realClock,
+      logger,
+      closing: closing.signal,
+    }).start();
+    if (config.backups !== undefined && backupThread !== undefined) {
+      const host = hostBesideData(config.backups.directory, backupThread, dataPlace);
+      node.monitoring.backups = new Backups(config.backups, open, logger, host);
+    }
+    backingUp = node.monitoring.backups?.run(closing.signal);
+    reportMissingProtection(open, protectionGapsOf(config), logger);
+    if (config.access !== undefined) void recordProtection(open, 'protect', realClock, closing.signal);
+    else if (requiresCertificates(config))
+      void recordProtection(open, 'require-certificates', realClock, closing.signal);
+    if (config.compaction !== undefined)
+      void compactByPolicy(open, config.compaction, realClock, closing.signal);
+  };
   try {
     warnOfLowMemory(logger);
     if (await storage.files?.hasEtcdData())
@@ -155,27 +176,9 @@ export async function runReplica(config: ReplicaConfig): Promise<VotingReplica> 
     replica.start();
     replica.readProbe.start();
     await replica.listenForFormerPeers();
-    new RelayKeeper({
-      replica,
-      relay: node.relay,
-      route: config.relay && routeOf(config.relay, config.peerAddress),
-      clock: realClock,
-      logger,
-      closing: closing.signal,
-    }).start();
     if (cluster.kind === 'founder') void warnOfMissingFounders(replica, logger, closing.signal);
     moving = storage.files && moveWhenRaised(storage.files, replica, logger, closing.signal);
-    if (config.backups !== undefined && backupThread !== undefined) {
-      const host = hostBesideData(config.backups.directory, backupThread, dataPlace);
-      node.monitoring.backups = new Backups(config.backups, replica, logger, host);
-    }
-    backingUp = node.monitoring.backups?.run(closing.signal);
-    reportMissingProtection(replica, gaps, logger);
-    if (config.access !== undefined) void recordProtection(replica, 'protect', realClock, closing.signal);
-    else if (requiresCertificates(config))
-      void recordProtection(replica, 'require-certificates', realClock, closing.signal);
-    if (config.compaction !== undefined)
-      void compactByPolicy(replica, config.compaction, realClock, closing.signal);
+    replica.phase.whenOpen(() => startDuties(opened.replica));
     if (cluster.kind === 'joiner')
       void searchMembers(replica, { endpoints: cluster.endpoints, tls: node.tls.toPeerWith }, closing.signal);
     const advertised = registry.clientAddresses.get(registry.me);

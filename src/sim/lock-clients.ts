@@ -68,8 +68,7 @@ export class LockClients {
 
   check(): StoreViolation | undefined {
     const { periods } = this.#cluster;
-    const { clockDrift: drift, faults } = this.#plan;
-    const jumpsMs = faults.reduce((sum, fault) => sum + (fault.kind === 'clock-jump' ? fault.byMs : 0), 0);
+    const { clockDrift: drift, clockJumpsMs: jumpsMs } = this.#plan;
     for (const [index, { beginMs, storeChanges }] of periods.entries()) {
       const period = { beginMs, endMs: periods[index + 1]?.beginMs ?? Infinity };
       const violation = this.#recorder.check(

@@ -1,9 +1,11 @@
 import type { KeptRequestLimits, SessionParameters } from '../state/limits.js';
 import type { AnyEngineName } from '../replica/engine/engine.js';
+import { oldestServedVersion } from '../replica/membership/closed-phase.js';
 import type { LimitsProposal } from '../replica/membership/handshake.js';
 import type { LogLimits } from '../replica/snapshots/compactor.js';
 import { seededRandom, type Random } from '../runtime/random.js';
 import type { SliceLimits } from '../runtime/time-slices.js';
+import { stateVersions } from '../state/versions.js';
 import { drawArchiveFaults } from './archive/schedule.js';
 import type { DiskLatency } from './core/machine.js';
 import { deriveSeed } from './core/simulation.js';
@@ -84,8 +86,12 @@ export interface Plan {
   readonly burstIntervalMs: number | undefined;
   /** Period in which faults begin and clients pause between calls. */
   readonly safetyPhaseMs: number;
+  /** Of the release that the cluster begins with; undefined in a run without an upgrade. */
+  readonly earlierStateVersion: number | undefined;
   /** All faults drawn from the seed, sorted by time. */
   readonly faults: readonly Fault[];
+  /** The sum of the steps that clocks take. */
+  readonly clockJumpsMs: number;
   /** Indexes of the faults to inject. */
   readonly enabledFaults: readonly number[];
   readonly hasImpostor: boolean;
@@ -107,6 +113,7 @@ const tinyRequestTable: KeptRequestLimits = {
   ageMs: 1000,
   aheadMs: 200,
 };
+const earlyUpgradeMs = [300, 3000] as const;
 const minClients = 4;
 const maxClients = 16;
 /** Small segments are deleted sooner. */
@@ -129,9 +136,10 @@ export function drawPlan(options: SimulationOptions): Plan {
   const hasBursts = random.below(3) === 0;
   const faultPolicy =
     engine === 'primary-backup' && random.below(5) > 1 ? 'within-fault-model' : 'unrestricted';
-  const faults = archive
+  const drawnFaults = archive
     ? drawArchiveFaults(random, safetyPhaseMs)
     : drawFaults({ engine, replicas, groups, faultPolicy, changesMembers, safetyPhaseMs, random });
+  const { faults, earlierStateVersion } = drawUpgrade(drawnFaults, options);
   // Earlier state versions take no start, and replicas send ids without one to other groups. Such ids need a whole minute.
   const forgetsRequests =
     engine !== 'primary-backup' &&
@@ -170,7 +178,9 @@ export function drawPlan(options: SimulationOptions): Plan {
     keyPrefix: hasLongKeys ? 'long '.repeat(longPrefixWords) : groups > 1 ? 'moving/' : '',
     burstIntervalMs: hasBursts ? random.between(100, 1500) : undefined,
     safetyPhaseMs,
+    earlierStateVersion,
     faults,
+    clockJumpsMs: faults.reduce((sum, fault) => sum + (fault.kind === 'clock-jump' ? fault.byMs : 0), 0),
     enabledFaults: options.onlyFaults ?? faults.map((_fault, index) => index),
     hasImpostor: options.hasImpostor ?? false,
     enablesAuth: engine !== 'primary-backup' && (options.enablesAuth ?? deriveSeed(seed, 'auth') % 4 === 0),
@@ -179,6 +189,33 @@ export function drawPlan(options: SimulationOptions): Plan {
     hasTrails:
       engine !== 'primary-backup' && !archive && (options.hasTrails ?? deriveSeed(seed, 'trails') % 2 === 0),
   };
+}
+
+/**
+ * Half of the upgrades begin below the oldest version that serves clients. They come early in the run, so that clients get responses
+ * afterwards, and a third of them is rolling by mistake.
+ */
+function drawUpgrade(
+  faults: readonly Fault[],
+  { seed, onlyFaults }: SimulationOptions,
+): Pick<Plan, 'faults' | 'earlierStateVersion'> {
+  const upgrade = faults.find(({ kind }) => kind === 'upgrade');
+  if (upgrade === undefined) return { faults, earlierStateVersion: undefined };
+  const random = seededRandom(deriveSeed(seed, 'earlier software'));
+  if (random.below(2) === 0) return { faults, earlierStateVersion: oldestServedVersion };
+  const early: Fault = {
+    ...upgrade,
+    kind: 'upgrade',
+    atMs: random.between(...earlyUpgradeMs),
+    stopsAll: random.below(3) > 0,
+  };
+  const moved = faults
+    .map((fault) => (fault === upgrade ? early : fault))
+    .sort((one, other) => one.atMs - other.atMs);
+  // Without its upgrade, such a cluster would never serve.
+  const isUpgraded = onlyFaults?.includes(moved.indexOf(early)) ?? true;
+  const unserved = stateVersions.minimum + random.below(oldestServedVersion - stateVersions.minimum);
+  return { faults: moved, earlierStateVersion: isUpgraded ? unserved : oldestServedVersion };
 }
 
 const replicasAddedFor = (engine: AnyEngineName, seed: number): number =>

@@ -1,4 +1,3 @@
-import { stateVersions } from '../state/versions.js';
 import type { History } from '../check/history/history.js';
 import { checkLinearizable } from '../check/linearizable/linearizable.js';
 import { ArchiveRun } from './archive/run.js';
@@ -363,8 +362,6 @@ function newCluster(simulation: Simulation, plan: Plan, hooks: ClusterHooks): Si
   if (engine === 'primary-backup')
     return new PrimaryBackupCluster(simulation, { ...plan, replicaCount: plan.replicas });
   if (plan.groups > 1) return new ShardedCluster(simulation, plan, engine);
-  const isUpgraded = plan.faults.some(({ kind }) => kind === 'upgrade');
-  const earlierStateVersions = stateVersions.maximum - stateVersions.minimum;
   return new VotingCluster(simulation, {
     ...plan,
     engine,
@@ -375,9 +372,5 @@ function newCluster(simulation: Simulation, plan: Plan, hooks: ClusterHooks): Si
     impostor: plan.hasImpostor
       ? new Impostor({ random: simulation.randomFor('impostor'), counters: simulation.counters, isActive })
       : undefined,
-    ...(isUpgraded && {
-      earlierStateVersion:
-        stateVersions.minimum + simulation.randomFor('earlier software').below(earlierStateVersions),
-    }),
   });
 }

@@ -105,6 +105,17 @@ const diverged: Check = (members) => {
   return { state: 'diverged', detail: `${fact} ${advice}` };
 };
 
+/** Such a member would otherwise look as if it were down or cut off. */
+const earlierRelease: Check = (members, all) => {
+  const peer = all
+    .flatMap(({ report }) => report?.peers ?? [])
+    .find(
+      ({ id, refusal }) =>
+        refusal.includes('cannot apply state version') && members.some((member) => member.id === id),
+    );
+  return peer && { state: 'trouble', detail: `R${peer.refusal.slice(1)}.` };
+};
+
 export const down: Check = (members, all) => {
   const found = members.filter((member) => !isRunning(member, all));
   const [first] = found;
@@ -182,6 +193,9 @@ export const slowReads: Check = (members) => {
   return report && { state: 'trouble', detail: `Replica ${report.id}: ${report.trouble}. ${advice}` };
 };
 
+export const isClosedForUpgrade = ({ trouble }: ReachableStatus): boolean =>
+  trouble.startsWith('closed for the upgrade');
+
 export const isClosedToClients = ({ trouble }: ReachableStatus): boolean =>
   trouble.startsWith('closed to clients');
 
@@ -253,6 +267,7 @@ export function worstFinding(all: readonly MemberState[]): Finding | undefined {
     const members = all.filter((member) => member.isVoter === isVoter);
     for (const check of [
       diverged,
+      earlierRelease,
       oneWayAndLag,
       down,
       unreachable,

@@ -2,6 +2,7 @@ import {
   behind,
   diskHangs,
   down,
+  isClosedForUpgrade,
   isClosedToClients,
   isInMemory,
   isRunning,
@@ -35,6 +36,7 @@ type Outage =
   | 'read-only'
   | 'no-space'
   | 'electing'
+  | 'upgrading'
   | 'no-primary';
 
 /** The state of a cluster in words. The texts can contain what replicas have sent: escape them. */
@@ -114,7 +116,7 @@ function outageOf(members: readonly MemberState[]): Summary | undefined {
   const count = voters.length;
   const majority = majorityOf(count);
   const running = voters.filter((voter) => isRunning(voter, members));
-  const lost = withoutMajority(voters, members);
+  const lost = closedPhase(members, count) ?? withoutMajority(voters, members);
   if (lost !== undefined) return lost;
   const full = running.filter(hasFullDisk);
   if (running.length - full.length < majority) {
@@ -150,6 +152,14 @@ function outageOf(members: readonly MemberState[]): Summary | undefined {
   }
   const finding = slowReads(members, members) ?? trouble(members, members);
   return outage('trouble', count, finding?.detail ?? 'The replicas are catching up.');
+}
+
+function closedPhase(members: readonly MemberState[], voters: number): Summary | undefined {
+  const reports = members.flatMap(({ report }) => report ?? []);
+  const closed = reports.find(isClosedForUpgrade);
+  if (closed === undefined || reports.some(({ serving }) => serving)) return undefined;
+  const headline = 'The cluster is closed to clients until its state version is raised.';
+  return outage('upgrading', voters, `Replica ${closed.id} is ${closed.trouble}.`, headline);
 }
 
 function withoutMajority(voters: readonly MemberState[], all: readonly MemberState[]): Summary | undefined {

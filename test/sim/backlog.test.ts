@@ -59,8 +59,9 @@ for (const engine of variantsOfRun(['omnipaxos', 'paxos'] as const)) {
 
     for (const freeMiB of [1000, 100])
       it(`holds the writes during a transfer, however many they are, with ${freeMiB} MiB of disk`, async () => {
-        // Later state versions begin with a copy of the rows, which does not outlast its connection.
-        const cluster = await afterAbsence({ earlierStateVersion: 14 });
+        const cluster = await afterAbsence();
+        // A copy of the rows does not outlast its connection. A file with many compacted records is sent as a snapshot instead.
+        for (const id of [1, 2]) cluster.replica(id).stateFile!.isWorthCopying = () => false;
         await cluster.write(60, 2000);
         for (const id of [1, 2]) cluster.machine(id).disk.capacityBytes = freeMiB * 2 ** 20;
         // Only the sender keeps these writes, and a follower that is cut off from its leader never catches up.
@@ -116,11 +117,6 @@ for (const engine of variantsOfRun(['omnipaxos', 'paxos'] as const)) {
       });
       await cluster.expectCaughtUp();
       expect(cluster.snapshots()).to.equal(0);
-    });
-
-    it('does not exist before state version 12', async () => {
-      const cluster = await afterAbsence({ earlierStateVersion: 11 });
-      expect(cluster.backlogFiles(1)).to.deep.equal([]);
     });
   });
 }

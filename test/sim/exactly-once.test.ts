@@ -20,7 +20,7 @@ import { LossyClerk } from './lossy-clerk.js';
 
 /** Of the tables of request ids and of sessions. */
 const tableSize = 4;
-/** The first writes of a run without an upgrade must all return their results. */
+/** The first writes of a run must all return their results. */
 const writesInLiveSessions = 14;
 const unit = 't/a/';
 
@@ -29,7 +29,7 @@ class World {
   readonly groups: SimulatedGroups;
   readonly random: Random;
   clusters: VotingCluster[] = [];
-  /** The groups of state version 15. */
+  /** The groups of state version 17. */
   old: VotingCluster[] = [];
   clerk!: LossyClerk;
   /** The clerk notices the end of a session only with its next write in that group. */
@@ -42,7 +42,7 @@ class World {
     this.groups = new SimulatedGroups(
       seed % 5 === 0 ? 'paxos' : 'omnipaxos',
       seed,
-      seed % 3 === 0 ? 15 : undefined,
+      seed % 3 === 0 ? 17 : undefined,
       {
         sessionParameters: { ...defaultSessionParameters, sessionLimit: tableSize },
         replicaCount: seed % 7 === 1 ? 3 : 1,
@@ -113,7 +113,7 @@ class World {
       await groups.control.until(() => cluster.isUp);
     }
     await groups.control.until(() =>
-      groups.replicasOf(cluster).every(({ group }) => group.options.state.version.number > 15),
+      groups.replicasOf(cluster).every(({ group }) => group.options.state.version.number > 17),
     );
     await groups.control.pass(3000);
   }
@@ -170,15 +170,14 @@ async function disturb(
   // The network would otherwise retransmit the response before the deadline of the attempt.
   const timedOut = control.clock.sleep(1100);
   const values = [await world.reset(key)];
-  // Before the upgrade, a write depends on its request id.
-  const isUpgraded = world.old.length === 0;
   world.writeCount += 1;
-  const endsSessions = random.below(3) === 0 && (!isUpgraded || world.writeCount > writesInLiveSessions);
+  const endsSessions = random.below(3) === 0 && world.writeCount > writesInLiveSessions;
   world.hasEndedSessions ||= endsSessions;
-  if (isUpgraded) await world.fillTables('request ids');
-  if (endsSessions) await (isUpgraded ? world.fillTables('sessions') : world.upgradeOneGroup());
+  await world.fillTables('request ids');
+  if (endsSessions) await world.fillTables('sessions');
+  if (world.old.length > 0 && random.below(3) === 0) await world.upgradeOneGroup();
   if (random.below(5) === 0) await world.move(random.below(2) === 0);
-  if (isUpgraded && random.below(6) === 0) clerk.reach.isDirect = !clerk.reach.isDirect;
+  if (random.below(6) === 0) clerk.reach.isDirect = !clerk.reach.isDirect;
   await control.run(timedOut);
   loss.heal?.();
 

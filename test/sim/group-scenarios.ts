@@ -19,8 +19,8 @@ import { pagedListsDuringMoves } from './paged-lists.js';
 /** The loss and the replacement of a group, with the mistakes of operators. Tests run these scenarios, and so do mutants. */
 
 /** Three groups. Group 1 has `plain`, group 2 `t/a/1` and a leased key, and group 3 `t/b/1`. */
-async function threeGroups(engine: EngineName, seed: number, earlierStateVersion?: number) {
-  const groups = new SimulatedGroups(engine, seed, earlierStateVersion);
+async function threeGroups(engine: EngineName, seed: number) {
+  const groups = new SimulatedGroups(engine, seed);
   const { root, control } = groups;
   await groups.start(root);
   const [two, three] = [await groups.add('two'), await groups.add('three')];
@@ -176,18 +176,18 @@ async function concurrentReplacements(engine: EngineName, seed: number): Promise
   expect(results).to.deep.equal(['', 'another cluster has replaced group 2 meanwhile', '']);
 }
 
-/** @param earlierStateVersion its files record no origin */
-async function returnOfReplacedGroup(engine: EngineName, seed: number, earlierStateVersion?: number) {
-  const { groups, control, root, two, three, map, write, contentOf, expectRefusal, expectReplacement } =
-    await threeGroups(engine, seed, earlierStateVersion);
+async function returnOfReplacedGroup(engine: EngineName, seed: number) {
+  const { groups, control, root, two, three, map, write, contentOf, expectReplacement } = await threeGroups(
+    engine,
+    seed,
+  );
   const copy = await groups.restore('copy', await groups.save(root));
   const heals = [root, three].map(({ machines }) => groups.cut(two.machines, machines));
   const isDown = seed % 2 === 0;
   if (isDown) groups.kill(two);
-  if (earlierStateVersion !== undefined) await expectRefusal(copy, 'deletes 3 of its 4 keys, its 1 leases');
   // Group 3 misses the change, so its map lacks the new group, and still has the old one.
   const healOldMap = groups.cut(root.machines, three.machines);
-  await expectReplacement(copy, earlierStateVersion !== undefined);
+  await expectReplacement(copy);
   const healRoot = groups.cut(root.machines, copy.machines);
   await control.pass(4000);
   await write(copy, 't/a/2');
@@ -465,6 +465,5 @@ export const groupScenarios = {
   'replacement-by-used-copies': replacementByUsedCopies,
   'replacement-of-live-group': replacementOfLiveGroup,
   'concurrent-replacements': concurrentReplacements,
-  'return-of-replaced-group': (engine: EngineName, seed: number) => returnOfReplacedGroup(engine, seed),
-  'return-at-state-version-9': (engine: EngineName, seed: number) => returnOfReplacedGroup(engine, seed, 9),
+  'return-of-replaced-group': returnOfReplacedGroup,
 } as const;

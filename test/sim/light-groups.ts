@@ -146,6 +146,7 @@ export class LightGroups {
     };
     const local = new LocalGroup({
       settings: { clock, random: seededRandom(1), logger: { ...silentLogger, error } },
+      phase: { whenOpen: (start: () => void) => start() },
       registry: { clusterId, me: 1, members: [{ id: 1, address: clusterId }], clientAddresses: new Map() },
       ...{ state, log: { propose }, leader: () => 1, closing: new Cancellation() },
     } as unknown as LocalGroupOptions);

@@ -250,34 +250,6 @@ for (const engine of variantsOfRun<EngineName>(['paxos', 'omnipaxos'])) {
       await settled(cluster, 1, await change(cluster, 1, [4], [3]));
       await expectService(cluster);
     });
-
-    it('is not proposed before every replica has software that can apply it', async () => {
-      const cluster = await SimulatedCluster.start({ engine, earlierStateVersion: 4 });
-      for (const id of cluster.ids) {
-        const { lastSlot } = cluster.replica(1).engine.log;
-        expect((await rejection(change(cluster, 1, [], [3]), CallError)).code).to.equal('UNIMPLEMENTED');
-        expect(cluster.replica(1).engine.log.lastSlot).to.equal(lastSlot);
-        cluster.crash(id, 'kill');
-        cluster.cluster.upgrade(cluster.machine(id));
-        cluster.boot(id);
-        await cluster.until(() => cluster.cluster.isUp);
-      }
-      await cluster.until(() => cluster.isRegistered);
-      await settled(cluster, 1, await change(cluster, 1, [], [3]));
-    });
-  });
-
-  describe(`the peer URLs of a member of ${engine}`, () => {
-    it('cannot be several, or change their scheme, while an earlier release may run', async () => {
-      const cluster = await SimulatedCluster.start({ engine, earlierStateVersion: 9 });
-      await cluster.until(() => cluster.isRegistered);
-      const api = new ClusterApi(cluster.replica(1), { clients: 'http', peers: 'http' }, new Map());
-      const add = (...peerURLs: string[]) => cluster.run(api.memberAdd({ peerURLs, isLearner: true }, never));
-      const ID = memberNumber(cluster.replica(1).identity.clusterId, replicaId(2));
-      const update = () => cluster.run(api.memberUpdate({ ID, peerURLs: ['https://b:1'] }, never));
-      for (const call of [() => add('http://c:1', 'http://d:1'), update])
-        expect((await rejection(call(), CallError)).message).to.include('until all replicas are upgraded');
-    });
   });
 
   describe(`a new learner of ${engine}`, () => {

@@ -1,6 +1,7 @@
 import type { FlowControl, MessageInParts, RequestMetadata } from '../../grpc-server/call.js';
 import type { Origin } from '../../replica/queue/origin.js';
 import type { Frontend } from '../../replica/requests/proposal.js';
+import type { UpgradePhase } from '../../replica/membership/closed-phase.js';
 import type { Caller } from '../../replicated-log/authors-wire.js';
 import type { Streamed } from '../../rpc/handlers.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
@@ -102,6 +103,8 @@ export interface Traits {
   readonly explainsRefusal?: boolean;
   /** Whether a stream reports an expired token in the response to a later request, and stays open. */
   readonly outlastsToken?: boolean;
+  /** Without it, the method also works while the replica is closed for an upgrade. */
+  readonly phase?: UpgradePhase | undefined;
   /** Without it, the metadata `hasleader` is ignored. */
   readonly leader?: LeaderMonitor;
   /** Default: the limit of the server. */

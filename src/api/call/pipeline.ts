@@ -12,6 +12,7 @@ import { countTraffic } from './count-traffic.js';
 import { countLongRequests, takeListTurns } from './admission.js';
 import { checkAvailability } from './availability.js';
 import { callOf, noMessage, requestNameIn, type CalledReplica } from './call.js';
+import { requireOpen } from './closed.js';
 import {
   encodeReply,
   type EncodeStreamed,
@@ -39,7 +40,8 @@ import type { OtherGroups, TaskRunner, TaskStep } from './task.js';
  */
 
 function stagesOfCall(method: Method, access: AccessControl | undefined): Handler<Buffer> {
-  return identify(method, access, requireLeader(method, decode(method, routeCall(method, method.handler))));
+  const afterIdentity = requireLeader(method, decode(method, routeCall(method, method.handler)));
+  return requireOpen(method, identify(method, access, afterIdentity));
 }
 
 const stagesOfTask: TaskStep = checkAvailability(

@@ -42,7 +42,8 @@ export class SharedLeases {
 
   constructor(readonly queries: GroupQueries) {
     this.local = queries.local;
-    this.local.options.state.changed.add(() => this.endMarked());
+    const { phase, state } = this.local.options;
+    phase.whenOpen(() => state.changed.add(() => this.endMarked()));
     this.local.eachSecond.add(() => this.endMarked());
   }
 

@@ -7,6 +7,7 @@ import {
   RemovedFromCluster,
   UnknownIncarnation,
 } from '../../replica/membership/admission.js';
+import { EarlierRelease } from '../../replica/membership/closed-phase.js';
 import { ListenError } from '../../rpc/server.js';
 import { errorMessage } from '../../runtime/errors.js';
 import { CredentialsError } from '../../tls/credentials.js';
@@ -31,6 +32,8 @@ const kinds: readonly (readonly [ErrorClass, FailureKind])[] = [
   [DirectoryInUse, 'directory-refused'],
   [UnknownIncarnation, 'directory-refused'],
   [ForeignCluster, 'directory-refused'],
+  // A supervisor that restarted the replica would complete the upgrade as soon as the others are down for a moment.
+  [EarlierRelease, 'directory-refused'],
   [RemovedFromCluster, 'removed'],
   [JoinError, 'unreachable'],
 ];

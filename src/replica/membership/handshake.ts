@@ -164,6 +164,11 @@ export interface PeerRun {
   readonly hasDiverged: boolean;
 }
 
+/** Which messages a replica accepts from a peer with the same identity; see closed-phase.ts. */
+export type PeerStanding =
+  | { readonly kind: 'member' | 'only-hellos' }
+  | { readonly kind: 'refused'; readonly reason: string };
+
 export interface HelloProtocolOptions {
   readonly registry: PeerRegistry;
   readonly links: ReadonlyMap<ReplicaId, HelloLink>;
@@ -171,6 +176,8 @@ export interface HelloProtocolOptions {
   readonly intervalMs: number;
   /** Creates this replica's current Hello. */
   readonly ownHello: () => Hello;
+  /** Default: every peer is a member. */
+  readonly standingOf?: (peer: ReplicaId, hello: Hello) => PeerStanding;
   /** Persists a peer's incarnation. The peer's Hello is answered only after that (R11). */
   readonly recordPeer: (peer: ReplicaId, incarnation: Incarnation) => Promise<void>;
   /** Called for each accepted Hello of a peer, request or response. For a response, `askedMs` is when the request was sent. */
@@ -383,7 +390,7 @@ export class HelloProtocol {
   }
 
   async #receive({ header, body }: Envelope<Hello>, askedMs: number | undefined): Promise<void> {
-    const { registry, ownHello, recordPeer, onHello } = this.#options;
+    const { registry, ownHello, standingOf, recordPeer, onHello } = this.#options;
     const own = (this.#firstHello ??= ownHello());
     const isOtherCluster = header.clusterId !== registry.clusterId;
     const difference = helloMismatch(own, body) ?? (isOtherCluster ? addressMismatch(own, body) : undefined);
@@ -394,7 +401,10 @@ export class HelloProtocol {
     }
     if (problem === undefined && !isOtherCluster && header.groupId === groupId)
       this.#acceptLaterMember({ header, body });
-    registry.completeHandshake(header, problem, askedMs !== undefined);
+    const standing = standingOf?.(header.from, body) ?? { kind: 'member' };
+    const refusal = standing.kind === 'refused' ? standing.reason : undefined;
+    registry.completeHandshake(header, problem ?? refusal, askedMs !== undefined);
+    if (standing.kind === 'only-hellos') registry.withdrawHandshake(header.from);
     registry.suggestAddresses('hello', body.reachedMembers);
     if (body.clientAddress !== undefined) registry.clientAddresses.set(header.from, body.clientAddress);
     this.#lastHellos.set(header.from, body);
@@ -404,7 +414,7 @@ export class HelloProtocol {
       await recordPeer(header.from, unrecorded);
       registry.markRecorded(header.from);
     }
-    onHello(header.from, body, askedMs);
+    if (standing.kind === 'member') onHello(header.from, body, askedMs);
   }
 
   #recordRun({ header: { from, bootCounter }, body: { hasDiverged = false } }: Envelope<Hello>): void {

@@ -24,6 +24,7 @@ import type { Logger } from '../../runtime/logger.js';
 import { RemovedFromCluster } from './admission.js';
 import { AutomaticChanges } from './automatic-changes.js';
 import { MembershipChanges } from './changes.js';
+import type { UpgradePhase } from './closed-phase.js';
 import type { Hello, MemberListing } from './handshake.js';
 import { MemberOperations } from './operations.js';
 
@@ -51,6 +52,7 @@ export interface MembershipManagerOptions {
   readonly initialStateVersion: number;
   readonly registry: PeerRegistry;
   readonly state: KeyValueStateMachine;
+  readonly phase: UpgradePhase;
   readonly log: ReplicatedLog<Result>;
   /** How many other replicas act before this one. */
   readonly precedence: () => number;
@@ -90,7 +92,7 @@ export class MembershipManager {
     this.operations = new MemberOperations({
       registry,
       membership: () => state.membership,
-      isAvailable: () => state.version.hasMembership,
+      checkOpen: () => options.phase.checkOpen(),
       storesListings: () => state.version.hasListings,
       isProtected: () => {
         const { auth, source } = state.administration;

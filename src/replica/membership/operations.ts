@@ -41,8 +41,8 @@ export interface VoterChange {
 }
 
 export interface MemberOperationsOptions extends CompletionOptions {
-  /** Whether all members can apply the commands for the membership (R14). */
-  readonly isAvailable: () => boolean;
+  /** @throws CallError while the replica is closed for an upgrade */
+  readonly checkOpen: () => void;
   readonly storesListings: () => boolean;
   /** Whether clients need credentials for the data. */
   readonly isProtected: () => boolean;
@@ -151,7 +151,7 @@ export class MemberOperations {
 
   /** Whether clients need credentials for the data, counting every change that any member has acknowledged. @throws CallError */
   async isProtected(signal: CancelSignal): Promise<boolean> {
-    this.#requireAvailable();
+    this.#options.checkOpen();
     await this.#catchUp(signal);
     return this.#options.isProtected();
   }
@@ -164,6 +164,7 @@ export class MemberOperations {
     terms: CheckedTerms = {},
   ): Promise<JoinedCluster> {
     const { identity, registry, storesListings } = this.#options;
+    this.#options.checkOpen();
     // With the id, the command fails if the reservation is removed or taken meanwhile.
     const id = await this.#reservedId(directory, address, terms, signal);
     const listing = storesListings() ? terms.listing : undefined;
@@ -342,14 +343,14 @@ export class MemberOperations {
 
   /** @throws CallError if the change would wait for the registration of a silent voter, which may never come (R19) */
   #checkRegistered({ voters }: Epoch, remove: readonly ReplicaId[]): void {
-    const { registry, membership, isAvailable, silentAfterMs } = this.#options;
+    const { registry, membership, silentAfterMs } = this.#options;
     const active = registry.activeReplicas(silentAfterMs);
     const lost = membership()
       .replicas.filter(
         ({ id, directory }) => directory === undefined && voters.includes(id) && !active.includes(id),
       )
       .map(({ id }) => id);
-    if (lost.every((id) => remove.includes(id)) || !isAvailable()) return;
+    if (lost.every((id) => remove.includes(id))) return;
     throw membersRefused(
       lost.length > 1
         ? `${named(lost)} are not responding and have never registered their data directories; start them, or remove them together`
@@ -372,18 +373,8 @@ export class MemberOperations {
     return hasCaughtUp && lastContactMsAgo <= silentAfterMs;
   }
 
-  /** @throws CallError */
-  #requireAvailable(): void {
-    if (!this.#options.isAvailable())
-      throw new CallError({
-        code: 'UNIMPLEMENTED',
-        reason: 'NOT_AVAILABLE',
-        message: refusalTexts['not-available'],
-      });
-  }
-
   async #propose(command: MemberCommand, signal: CancelSignal, caller?: Caller): Promise<Result> {
-    this.#requireAvailable();
+    this.#options.checkOpen();
     const problem = memberCommandProblem(command);
     if (problem !== undefined) throw invalidArgument('BAD_REQUEST', problem);
     const result = await this.#options.propose(command, signal, caller).catch((error: unknown) => {

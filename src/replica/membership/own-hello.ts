@@ -1,6 +1,7 @@
 import type { PeerRegistry } from '../../replicated-log/peer-registry.js';
 import type { KeyValueStateMachine } from '../../state/machine.js';
 import { stateVersions } from '../../state/versions.js';
+import { oldestServedVersion } from './closed-phase.js';
 import type { Hello } from './handshake.js';
 
 interface Settings extends Pick<Hello, 'members' | 'sessionParameters' | 'proposedLimits' | 'listing'> {
@@ -19,7 +20,7 @@ export const initialStateVersionOf = ({ directory, initialStateVersion }: Settin
 /** The latest state version that a replica agrees to. While it holds, it still applies a raise that the log contains. */
 export function maximumStateVersionOf(settings: Settings, state: KeyValueStateMachine): number {
   const { maximumStateVersion = stateVersions.maximum } = settings.overrides ?? {};
-  return settings.holdStateVersion ? state.stateVersion : maximumStateVersion;
+  return settings.holdStateVersion ? Math.max(state.stateVersion, oldestServedVersion) : maximumStateVersion;
 }
 
 /** Creates a replica's Hello from its settings, its peers, its state, its log, and what its other parts report. */

@@ -28,7 +28,7 @@ export class ShardDuties {
     private readonly local: LocalGroup,
     private readonly applyIn: ApplyIn,
   ) {
-    const { state, closing } = local.options;
+    const { state, phase, closing } = local.options;
     this.copies = new MapCopies(local, applyIn);
     let stamp = 0;
     const onChange = (): void => {
@@ -36,9 +36,11 @@ export class ShardDuties {
       stamp = copyStamp(state.administration);
       this.#schedule(0);
     };
-    state.changed.add(onChange);
     closing.addEventListener('abort', () => this.#timer?.cancel());
-    onChange();
+    phase.whenOpen(() => {
+      state.changed.add(onChange);
+      onChange();
+    });
   }
 
   #schedule(delayMs: number): void {

@@ -38,6 +38,7 @@ import { neededBytesOf, spareBytesOf } from '../../state/shards/room.js';
 import type { SavedKeys } from '../../state/snapshot/saved-keys.js';
 import { invalidArgument, logCallError } from '../requests/call-errors.js';
 import type { FollowChanges } from '../change-follower.js';
+import type { UpgradePhase } from '../membership/closed-phase.js';
 import { RequestSampler } from './request-sampler.js';
 import { Tasks } from './tasks.js';
 
@@ -54,6 +55,7 @@ export interface LocalGroupOptions {
   };
   readonly memoryPlan: MemoryPlan;
   readonly state: KeyValueStateMachine;
+  readonly phase: UpgradePhase;
   readonly registry: PeerRegistry;
   readonly log: Pick<ReplicatedLog<Result>, 'propose'>;
   /** The replica that acts for the group; undefined while this one knows none. */

@@ -44,9 +44,9 @@ export function serveWebPages(
     ],
     // A restart repairs nothing as long as the process responds.
     ['/livez', () => textPage(200, 'ok')],
-    ['/readyz', (query) => readinessOf(replica, query)],
+    ['/readyz', (query) => closedPage(replica) ?? readinessOf(replica, query)],
     ['/version', () => json({ etcdserver: apiVersion, etcdcluster: apiVersion })],
-    ['/metrics', (_, client) => metrics(readsAllKeys(client))],
+    ['/metrics', (_, client) => closedPage(replica) ?? metrics(readsAllKeys(client))],
   ]);
   const load = async (target: string, client: PageClient, otherPaths: readonly string[]): Promise<Page> => {
     const [path = ''] = target.split('?');
@@ -59,11 +59,19 @@ export function serveWebPages(
   };
   server.serveHttp(
     livePage,
-    (target, client) => (/^\/($|\?|page\/)/.test(target) ? undefined : load(target, client, ['/'])),
+    (target, client) => {
+      if (!/^\/($|\?|page\/)/.test(target)) return load(target, client, ['/']);
+      const closed = closedPage(replica);
+      return closed && Promise.resolve(closed);
+    },
     gateway,
   );
   return (target, client) => load(target, client, []);
 }
+
+/** The pages that show the state rely on a state version that this release serves. */
+const closedPage = ({ voting }: ServiceBackend): Page | undefined =>
+  voting?.phase.isOpen === false ? textPage(503, voting.phase.trouble) : undefined;
 
 /** The full disk of another member is an alarm too, but this one can still write. */
 function alarmOf(replica: ServiceBackend, query: URLSearchParams): Page | undefined {

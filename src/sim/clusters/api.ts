@@ -52,6 +52,8 @@ const slowResponses = { share: 0.2, limitMs: 50 } as const;
 
 class ObservedTable extends MethodTable {
   onRequest: ((path: string, request: unknown, context: MethodContext) => void) | undefined;
+  /** Called when a call has succeeded, or a stream has opened. */
+  onResponse: ((path: string) => void) | undefined;
 
   override call<Request, Response>(
     stub: Stub<Request, Response>,
@@ -59,7 +61,12 @@ class ObservedTable extends MethodTable {
     context: MethodContext,
   ): Promise<Response> {
     this.onRequest?.(stub.path, request, context);
-    return super.call(stub, request, context);
+    const response = super.call(stub, request, context);
+    response.then(
+      () => this.onResponse?.(stub.path),
+      () => undefined,
+    );
+    return response;
   }
 
   override open<Request, Response>(
@@ -68,6 +75,7 @@ class ObservedTable extends MethodTable {
     context: StreamContext,
   ): StreamHandler<Request> {
     const handler = super.open(stub, send, context);
+    this.onResponse?.(stub.path);
     const onMessage = (request: Request): void => {
       this.onRequest?.(stub.path, request, context);
       handler.onMessage(request);

@@ -4,7 +4,8 @@ import { RoundRobinSelector } from '../../client/endpoints/round-robin-selector.
 import { stateVersions } from '../../state/versions.js';
 import { openDataDirectory, type DataDirectory } from '../../replica/directory/data-directory.js';
 import type { EngineName } from '../../replica/engine/engine.js';
-import { RemovedFromCluster } from '../../replica/membership/admission.js';
+import { ForeignCluster, RemovedFromCluster } from '../../replica/membership/admission.js';
+import { EarlierRelease, oldestServedVersion } from '../../replica/membership/closed-phase.js';
 import type { Replica } from '../../replica/replica.js';
 import type { ReplicaSettings } from '../../replica/replica-options.js';
 import { InvariantViolation } from '../../replicated-log/errors.js';
@@ -20,6 +21,7 @@ import type { Period } from '../periods.js';
 import type { ClientEnds } from './api-transport.js';
 import { clerkConnection } from './client-connection.js';
 import type { Operator, SimulatedCluster } from './cluster.js';
+import { EarlierWrites } from './earlier-writes.js';
 import { MemberChanges } from './member-changes.js';
 import { restoreBackup, saveBackup, type RestoredBackup } from './restore.js';
 import { epochMs } from '../monitors/trail-times.js';
@@ -30,7 +32,15 @@ import { isExcused, isFinal } from './server-errors.js';
 import type { OpenTransport, SimulatedReplica } from './simulated-engine.js';
 import { InstalledSoftware } from './software.js';
 import { SimulatedApi } from './api.js';
-import { differenceBetween, hostLogger, replicaOf, runningAt, staysDown, type Host } from './voting-host.js';
+import {
+  differenceBetween,
+  hostLogger,
+  isUp,
+  replicaOf,
+  runningAt,
+  staysDown,
+  type Host,
+} from './voting-host.js';
 import type { VotingClusterOptions } from './voting-options.js';
 import { VotingPeriod, type VotingPeriodOptions } from './voting-period.js';
 
@@ -57,6 +67,8 @@ export class VotingCluster implements SimulatedCluster, Operator {
   readonly auxiliaryHosts: readonly string[] = [];
   readonly operator: Operator = this;
   readonly software: InstalledSoftware;
+  /** Undefined unless the cluster begins below the oldest version that serves clients. */
+  readonly earlierWrites: EarlierWrites | undefined;
   readonly #simulation: Simulation;
   readonly #options: VotingClusterOptions;
   readonly #hosts: readonly Host[];
@@ -85,6 +97,9 @@ export class VotingCluster implements SimulatedCluster, Operator {
     }));
     this.machines = this.#hosts.map(({ machine }) => machine);
     this.software = new InstalledSoftware(options.earlierStateVersion);
+    const { earlierStateVersion: stateVersion = stateVersions.maximum, clockJumpsMs = 0 } = options;
+    if (stateVersion < oldestServedVersion)
+      this.earlierWrites = new EarlierWrites({ simulation, hosts: this.#hosts, stateVersion, clockJumpsMs });
     this.#period = this.#beginPeriod({ initial: [] });
   }
 
@@ -93,7 +108,7 @@ export class VotingCluster implements SimulatedCluster, Operator {
   }
 
   get isUp(): boolean {
-    return this.#hosts.every(({ running }) => running?.replica.serving === true);
+    return this.#hosts.every(({ running }) => running !== undefined && isUp(running));
   }
 
   get isRestoring(): boolean {
@@ -107,6 +122,7 @@ export class VotingCluster implements SimulatedCluster, Operator {
     host.running = undefined;
     if (staysDown(host)) return;
     const process = machine.startProcess();
+    const isEarlier = this.software.on(machine).maximumStateVersion < oldestServedVersion;
     process.after(0, () => {
       this.#open(host, process).then(
         (running) => {
@@ -116,7 +132,8 @@ export class VotingCluster implements SimulatedCluster, Operator {
           const { enablesAuth, sentWrites } = this.#options;
           const api = new SimulatedApi(running.replica, process.clock, random, connect, enablesAuth);
           api.table.onRequest = sentWrites?.onRequest;
-          host.running = { ...running, process, api };
+          this.earlierWrites?.follow(running.replica, api);
+          host.running = { ...running, process, api, isEarlier };
           // Without its directory, a replica begins with a state that the cluster never had.
           // The learner in its place can be the first to apply a change.
           if (!machine.injectedFaults.has('lost-directory') || host.joined !== undefined)
@@ -179,7 +196,8 @@ export class VotingCluster implements SimulatedCluster, Operator {
 
   save(machine: Machine, onSaved: (backup: readonly Uint8Array[]) => void): void {
     const running = replicaOf(this.#hostOf(machine));
-    if (running !== undefined) saveBackup(running, onSaved);
+    if (running !== undefined && (running.isEarlier || running.replica.phase.isOpen))
+      saveBackup(running, onSaved);
   }
 
   restore(backup: readonly Uint8Array[]): void {
@@ -202,6 +220,7 @@ export class VotingCluster implements SimulatedCluster, Operator {
   /** Ends the old cluster and starts the new one in one event, so that no machine starts with its old disk in between. */
   #replaceCluster({ disks, ...start }: RestoredBackup): void {
     this.#period = this.#beginPeriod(start);
+    this.earlierWrites?.end();
     this.#options.onRestored?.();
     for (const [index, host] of this.#hosts.entries()) {
       host.replacement?.cancel();
@@ -277,7 +296,9 @@ export class VotingCluster implements SimulatedCluster, Operator {
     const running = replicaOf(host);
     if (running === undefined) return;
     const { replica, decidedValue, process } = running;
-    if (this.#options.impostor === undefined) checkRefusals(replica.registry, this.#report);
+    // An earlier release refuses to vote for the raise.
+    if (this.#options.impostor === undefined && !running.isEarlier)
+      checkRefusals(replica.registry, this.#report);
     this.#period.voters.onDurable(host.id, running.durableThrough());
     host.checksUntilStateCheck -= 1;
     if (host.checksUntilStateCheck < 0) {
@@ -303,6 +324,7 @@ export class VotingCluster implements SimulatedCluster, Operator {
     const replaced = this.#hosts.find(({ replacement }) => replacement !== undefined);
     if (replaced !== undefined) return `the replica on ${replaced.machine.host} has not been replaced yet`;
     if (!this.#period.voters.isSettled) return 'the membership change has not completed';
+    if (this.earlierWrites?.pendingReason !== undefined) return this.earlierWrites.pendingReason;
     return differenceBetween(machines.map((machine) => this.#hostOf(machine)));
   }
 
@@ -396,6 +418,7 @@ export class VotingCluster implements SimulatedCluster, Operator {
           recording?.add({ kind: 'applied', host: host.machine.host, slot, commands });
           voters.observe(slot, commands, results);
           applyOrder.observe(slot, commands, results);
+          this.earlierWrites?.onApplied(commands, results);
           this.#options.onApplied?.(slot, commands, results);
         },
       },
@@ -452,6 +475,10 @@ export class VotingCluster implements SimulatedCluster, Operator {
       this.#simulation.reportViolation('an invariant of a server', `${machine.host}: ${error.message}`);
     } else if (error instanceof RemovedFromCluster && this.#period.voters.isReleased(id)) {
       machine.retiredReason = problem;
+    } else if (error instanceof EarlierRelease) {
+      counters.add('exits beside an earlier release');
+    } else if (error instanceof ForeignCluster && error.message.includes('cannot apply state version')) {
+      counters.add('exits of an earlier release');
     } else if (isFinal(error)) {
       this.#retire(machine, problem);
     } else if (!isExcused(error, machine)) {

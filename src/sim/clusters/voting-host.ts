@@ -12,7 +12,13 @@ import type { SimulatedApi } from './api.js';
 export interface RunningReplica extends SimulatedReplica {
   readonly process: SimulatedProcess;
   readonly api: SimulatedApi;
+  /** Whether it plays a release that cannot apply the oldest version which this one serves; see earlier-writes.ts. */
+  readonly isEarlier: boolean;
 }
+
+/** An earlier release is closed in the simulator too. It names that cause only when nothing keeps it from voting. */
+export const isUp = ({ replica, isEarlier }: RunningReplica): boolean =>
+  isEarlier ? replica.status().trouble === replica.phase.trouble : replica.serving;
 
 /** A machine of this cluster, and its replica once that is open. */
 export interface Host {

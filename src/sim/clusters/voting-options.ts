@@ -44,7 +44,9 @@ export interface VotingClusterOptions
   /** Called when a restored cluster takes the place of the one before. */
   readonly onRestored?: () => void;
   /** The cluster begins with software that applies no later state version; see `upgrade`. Default: the latest software. */
-  readonly earlierStateVersion?: number;
+  readonly earlierStateVersion?: number | undefined;
+  /** The sum of the steps that clocks take in the run. Default: 0. */
+  readonly clockJumpsMs?: number;
   readonly onApplied?: ApplyObserver;
   /** See R17. Default: far less than in production, which also limits the slots in flight. */
   readonly changeDistanceSlots?: number;

@@ -52,6 +52,10 @@ export class Simulation {
     });
   }
 
+  get clockDrift(): number {
+    return this.#options.clockDrift;
+  }
+
   /** The first violation detected. */
   get violation(): Violation | undefined {
     return this.#violation;

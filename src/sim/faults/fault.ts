@@ -89,8 +89,8 @@ export type FaultKind =
   | { readonly kind: 'change-members' }
   /** Saves a backup, and replaces the cluster by one restored from it after `durationMs`. Clients keep running. */
   | { readonly kind: 'restore'; readonly victim: Victim }
-  /** Restarts all servers in turn with the latest software. The cluster began with software of state version 1. */
-  | { readonly kind: 'upgrade' }
+  /** Restarts all servers with the latest software, by default in turn. The cluster began with earlier software. */
+  | { readonly kind: 'upgrade'; readonly stopsAll?: boolean }
   /** Opens so many sessions that others expire. */
   | { readonly kind: 'session-flood'; readonly count: number };
 
@@ -140,7 +140,9 @@ function describeKind(fault: FaultKind): string {
     case 'change-members':
       return 'the voters change repeatedly';
     case 'upgrade':
-      return 'the servers are upgraded one at a time';
+      return fault.stopsAll === true
+        ? 'all servers are stopped and upgraded'
+        : 'the servers are upgraded one at a time';
     default:
       return `${fault.kind}${describeVictim(fault.victim)}`;
   }

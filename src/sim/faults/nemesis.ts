@@ -26,6 +26,10 @@ const clientReplyNames = ['execute reply', 'Pipeline back'];
 const crashMomentLimitMs = 1000;
 /** Extra duration of a sync during which the server crashes, so that others proceed without it. */
 const extraSyncMs = [50, 800] as const;
+/** The time within which an operator stops all servers. */
+const stopSpreadMs = 200;
+/** Maximum time for which a forgotten server stays down, and for which it then runs the earlier release. */
+const forgottenMs = 4000;
 /** Maximum free space on a disk that fills up. */
 const freeBytesLimit = 4096;
 
@@ -135,7 +139,7 @@ export class Nemesis {
       case 'archive':
         return false;
       case 'upgrade':
-        return this.#upgrade(fault.durationMs);
+        return fault.stopsAll === true ? this.#stopAndUpgrade(fault) : this.#upgrade(fault.durationMs);
       default:
         return this.#injectOnMachine(fault);
     }
@@ -343,11 +347,31 @@ export class Nemesis {
 
   #upgrade(durationMs: number): boolean {
     const { machines, operator } = this.#options.cluster;
-    for (const [index, machine] of machines.entries()) {
-      this.#schedule((index * durationMs) / machines.length, () => {
-        operator?.upgrade(machine);
-        this.#crash(machine, 'kill', 0);
+    for (const [index, machine] of machines.entries())
+      this.#endAfter((index * durationMs) / machines.length, () => this.#upgradeOne(machine));
+    return operator !== undefined;
+  }
+
+  #upgradeOne(machine: Machine): void {
+    this.#options.cluster.operator?.upgrade(machine);
+    this.#crash(machine, 'kill', 0);
+  }
+
+  /** The servers stop under load, within a moment. In half of the runs, one returns with the earlier release at first. */
+  #stopAndUpgrade({ seed, durationMs }: Fault): boolean {
+    const { machines, operator } = this.#options.cluster;
+    const random = seededRandom(seed);
+    const forgotten = machines[random.below(2 * machines.length)];
+    for (const machine of machines) {
+      const stopMs = random.between(0, stopSpreadMs);
+      const crashKind = random.below(2) === 0 ? 'kill' : 'power';
+      const downMs = stopSpreadMs + random.between(0, machine === forgotten ? forgottenMs : durationMs);
+      this.#endAfter(stopMs, () => {
+        if (machine !== forgotten) operator?.upgrade(machine);
+        this.#crash(machine, crashKind, downMs);
       });
+      if (machine === forgotten)
+        this.#endAfter(stopMs + downMs + random.between(0, forgottenMs), () => this.#upgradeOne(machine));
     }
     return operator !== undefined;
   }

@@ -6,6 +6,7 @@ import { isTombstone, type Version } from '../../state/mvcc/version.js';
 import { allKeys } from '../../state/mvcc/spans.js';
 import { changeOf, parseLine, type Fields } from '../../trail/lines.js';
 import type { Trail } from '../../trail/trail.js';
+import { earlierPrefix } from '../clusters/earlier-writes.js';
 import type { Machine } from '../core/machine.js';
 import type { Simulation } from '../core/simulation.js';
 import type { SentWrites } from './sent-writes.js';
@@ -149,7 +150,7 @@ export class TrailMonitor {
         const { caller, operation = '' } = author ?? {};
         const isRight = caller
           ? this.sent.canBeBy(change, operation, caller.user, caller.address)
-          : withoutCaller.includes(operation);
+          : withoutCaller.includes(operation) || change.key.startsWith(earlierPrefix);
         if (!isRight)
           this.#report(machine, 'a record names the author', `${name} is not by ${JSON.stringify(author)}`);
       }

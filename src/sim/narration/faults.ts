@@ -93,7 +93,9 @@ export function faultNote(injected: Fault, host = ''): Note | undefined {
     case 'change-members':
       return fault('Operators keep adding and removing voters.', rules.members);
     case 'upgrade':
-      return fault('An operator starts a rolling upgrade of the replicas.', rules.start);
+      return injected.stopsAll === true
+        ? fault('An operator stops all replicas, and upgrades them.', rules.start)
+        : fault('An operator starts a rolling upgrade of the replicas.', rules.start);
     case 'session-flood':
       return fault(
         `${injected.count} more clients open sessions.`,

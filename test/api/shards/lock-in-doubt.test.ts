@@ -18,9 +18,8 @@ for (const direction of ['from group 1 to group 2', 'from group 2 to group 1'])
     let owner: VotingCluster;
     const claim = () => groups.latest(owner).view().get(`${prefix}lock/7`);
 
-    /** @param earlierStateVersion of both groups, of which only the called one is upgraded */
-    async function start(earlierStateVersion?: number): Promise<void> {
-      groups = new SimulatedGroups('omnipaxos', seed, earlierStateVersion, { replicaCount: 1 });
+    async function start(): Promise<void> {
+      groups = new SimulatedGroups('omnipaxos', seed, undefined, { replicaCount: 1 });
       const root = await groups.start(groups.root);
       const two = await groups.add('two');
       [called, owner] = prefix === 't/a/' ? [root, two] : [two, root];
@@ -30,12 +29,6 @@ for (const direction of ['from group 1 to group 2', 'from group 2 to group 1'])
         prefix: Buffer.from('t/a/'),
         action: { $case: 'group', value: 2 },
       });
-      if (earlierStateVersion !== undefined) {
-        const machine = called.machines[0]!;
-        machine.endProcess('power');
-        called.upgrade(machine);
-        called.boot(machine);
-      }
       await groups.control.pass(5000);
       await groups.call(root, LeaseService.leaseGrant, { ID: 7n, TTL: 600n });
       // The other group then knows the lease, and has a session for claims.
@@ -98,14 +91,6 @@ for (const direction of ['from group 1 to group 2', 'from group 2 to group 1'])
       const heal = await loseResponse();
       await groups.call(owner, LockService.lock, request);
       heal();
-      await groups.control.pass(10_000);
-      expect(claim()).not.to.equal(undefined);
-    });
-
-    it('is not removed late while the other group has an earlier state version', async () => {
-      await start(16);
-      expect(groups.latest(called).view().rewritesClaims).to.equal(true);
-      (await loseResponse())();
       await groups.control.pass(10_000);
       expect(claim()).not.to.equal(undefined);
     });

@@ -1,4 +1,4 @@
-import { frequentCopies, frequentUpgrades, type Mutant } from './mutant.js';
+import { frequentCopies, upgradesFrom, type Mutant } from './mutant.js';
 
 const engine = 'paxos';
 
@@ -50,7 +50,7 @@ export const logMutants: readonly Mutant[] = [
     rule: 'R8: a copy of a write is recognized, although a later state version hashes writes in another way',
     engine,
     // State version 2 is the last one with the earlier hash.
-    setting: [...frequentCopies, ...frequentUpgrades],
+    setting: upgradesFrom(2),
     edits: [
       {
         file: 'state/writes/write-identity.js',

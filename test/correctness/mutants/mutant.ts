@@ -64,7 +64,7 @@ export const frequentFault = (kind: 'damage' | 'full-disk' | 'restore'): Edit =>
   },`,
 });
 
-/** A setting in which most clusters are upgraded, and all of these from state version 2. */
+/** A setting in which most clusters are upgraded, and all of these pass the closed phase. */
 export const frequentUpgrades: readonly Edit[] = [
   {
     file: 'sim/faults/schedule.js',
@@ -72,9 +72,19 @@ export const frequentUpgrades: readonly Edit[] = [
     replace: "15, durationMs: [10, 5000], draw: () => ({ kind: 'upgrade'",
   },
   {
-    file: 'sim/simulate.js',
-    find: "stateVersions.minimum + simulation.randomFor('earlier software').below(earlierStateVersions)",
-    replace: '2',
+    file: 'sim/plan.js',
+    find: 'random.below(2) === 0) return { faults, earlierStateVersion',
+    replace: 'false) return { faults, earlierStateVersion',
+  },
+];
+
+/** As `frequentUpgrades`, and all of these from one state version. */
+export const upgradesFrom = (stateVersion: number): readonly Edit[] => [
+  ...frequentUpgrades,
+  {
+    file: 'sim/plan.js',
+    find: 'stateVersions.minimum + random.below(oldestServedVersion - stateVersions.minimum)',
+    replace: `${stateVersion}`,
   },
 ];
 

@@ -1,12 +1,95 @@
-import { frequentUpgrades, type Mutant } from './mutant.js';
+import { upgradesFrom, type Edit, type Mutant } from './mutant.js';
+
+const phase = 'replica/membership/closed-phase.js';
+
+/** Random runs find these. */
+const ofClosedPhase = (name: string, rule: string, ...edits: Edit[]): Mutant => ({
+  name,
+  rule: `R14: ${rule}`,
+  engine: 'omnipaxos',
+  setting: upgradesFrom(9),
+  edits,
+});
+
+/** These need a certain order of starts. */
+const directed = (name: string, rule: string, ...edits: Edit[]): Mutant => ({
+  name,
+  rule: `R14: ${rule}`,
+  engine: 'omnipaxos',
+  detectedBy: 'replica/membership/closed-phase',
+  edits,
+});
 
 /** Mutants of upgrades, of the snapshots that follow them, and of the limits in the state. */
 export const upgradeMutants: readonly Mutant[] = [
+  ofClosedPhase('served-while-closed', 'a replica below version 17 serves no client', {
+    file: 'api/call/closed.js',
+    find: 'phase.checkOpen();',
+    replace: '',
+  }),
+  ofClosedPhase(
+    'duties-while-closed',
+    'a replica below version 17 proposes only the raise',
+    {
+      file: 'replica/life-cycle.js',
+      find: 'phase.whenOpen(() => this.#startDuties());',
+      replace: 'this.#startDuties();',
+    },
+    { file: 'replica/participation.js', find: 'if (!phase.isOpen)', replace: 'if (false)' },
+  ),
+  directed('closed-by-dead-member', 'a majority suffices for the raise to 17', {
+    file: phase,
+    find: 'includesMajority(epoch, inContact)',
+    replace: 'epoch.voters.every((id) => inContact.includes(id))',
+  }),
+  directed(
+    'raised-beside-earlier-release',
+    'a member in contact that cannot apply version 17 delays the raise',
+    {
+      file: phase,
+      find: 'if (earlier.length > 0) return `start',
+      replace: 'if (false) return `start',
+    },
+  ),
+  directed(
+    'votes-beside-earlier-release',
+    'a replica exits before it votes if a peer runs an earlier release',
+    {
+      file: 'replica/wiring.js',
+      find: 'core.phase.checkPeers();',
+      replace: '',
+    },
+  ),
+  directed('exit-after-first-vote', 'a minority of an earlier release stops no replica that votes', {
+    file: phase,
+    find: 'includesMajority(registry.epochs.current, earlier)',
+    replace: 'earlier.length > 0',
+  }),
+  directed('exit-from-raised-cluster', 'a replica that is behind a raised cluster catches up', {
+    file: phase,
+    find: 'this.#isOpen || this.#options.registry.peers.some((peer) => this.#hasRaised(peer))',
+    replace: 'this.#isOpen',
+  }),
+  directed('votes-for-earlier-release', 'a replica accepts only Hellos from an earlier release', {
+    file: 'replica/membership/handshake.js',
+    find: 'registry.withdrawHandshake(header.from);',
+    replace: ';',
+  }),
+  directed('earlier-release-readmitted', 'a raised cluster refuses a member that cannot apply the raise', {
+    file: phase,
+    find: "if (!this.#isRaised) return { kind: 'only-hellos' };",
+    replace: "return { kind: 'only-hellos' };",
+  }),
+  directed('held-below-served-version', 'a hold applies only from version 17 on', {
+    file: 'replica/membership/own-hello.js',
+    find: 'Math.max(state.stateVersion, oldestServedVersion)',
+    replace: 'state.stateVersion',
+  }),
   {
     name: 'converted-keys-joined',
     rule: 'R12: keys that an upgrade has converted stay apart in a snapshot, although they share their revision',
     engine: 'omnipaxos',
-    setting: frequentUpgrades,
+    setting: upgradesFrom(2),
     edits: [{ file: 'state/snapshot/reader.js', find: ' && one.key.text === other.key.text', replace: '' }],
   },
   {

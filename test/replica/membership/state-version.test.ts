@@ -5,20 +5,13 @@ import { rejection } from '../../support/rejection.js';
 import { SimulatedCluster } from '../../support/simulated-cluster.js';
 
 describe('the state version', () => {
-  for (const [engine, earlierStateVersion] of [
-    ['paxos', 1],
-    ['paxos', 2],
-    ['omnipaxos', 1],
-    ['omnipaxos', 2],
-  ] as const) {
-    it(`${earlierStateVersion} of ${engine} is raised when the last replica is upgraded, and sessions remain valid`, async () => {
+  const earlierStateVersion = 17;
+  for (const engine of ['paxos', 'omnipaxos'] as const) {
+    it(`of ${engine} is raised when the last replica is upgraded, and sessions remain valid`, async () => {
       const cluster = await SimulatedCluster.start({ engine, earlierStateVersion });
       const versions = () => cluster.ids.map((id) => cluster.replica(id).status().stateVersion);
       const clerk = cluster.clerk();
       await cluster.run(clerk.append('k', '0'));
-      const { nextClientId } = cluster.replica(1).status();
-      if (earlierStateVersion === 1) expect(nextClientId).to.equal(2);
-      else expect(nextClientId, 'a random number').to.be.above(1000);
       for (const id of cluster.ids) {
         expect(versions()).to.deep.equal(Array(3).fill(earlierStateVersion));
         cluster.crash(id, 'kill');
@@ -41,7 +34,7 @@ describe('the state version', () => {
 
   for (const engine of ['paxos', 'omnipaxos'] as const) {
     it(`of ${engine} stays while one replica holds it, so that all can return to the older release`, async () => {
-      const cluster = await SimulatedCluster.start({ engine, earlierStateVersion: 1 });
+      const cluster = await SimulatedCluster.start({ engine, earlierStateVersion });
       const versions = () => cluster.ids.map((id) => cluster.replica(id).status().stateVersion);
       const clerk = cluster.clerk();
       let written = '';
@@ -59,7 +52,7 @@ describe('the state version', () => {
       for (const installation of [holding, older, holding])
         for (const id of cluster.ids) await restart(id, installation);
       for (const id of [1, 2]) await restart(id, latestRelease);
-      expect(versions()).to.deep.equal([1, 1, 1]);
+      expect(versions()).to.deep.equal([17, 17, 17]);
 
       await restart(3, latestRelease);
       expect(versions()).to.deep.equal(Array(3).fill(stateVersions.maximum));
@@ -67,7 +60,7 @@ describe('the state version', () => {
     });
 
     it(`of ${engine} is applied by a holding replica if the log has raised it already`, async () => {
-      const cluster = await SimulatedCluster.start({ engine, earlierStateVersion: 1 });
+      const cluster = await SimulatedCluster.start({ engine, earlierStateVersion });
       for (const id of cluster.ids) {
         cluster.crash(id, 'kill');
         cluster.cluster.upgrade(cluster.machine(id));
@@ -90,13 +83,13 @@ describe('the state version', () => {
   });
 
   it('is part of the identity of a cluster: a replica that began with another version than the others stops', async () => {
-    const cluster = new SimulatedCluster({ engine: 'paxos', earlierStateVersion: 1 });
+    const cluster = new SimulatedCluster({ engine: 'paxos', earlierStateVersion });
     for (const id of [2, 3]) cluster.cluster.upgrade(cluster.machine(id));
     cluster.boot(...cluster.ids);
     const { message } = await rejection(cluster.pass(3000), Error);
     expect(message).to.include('replica-1 stopped: ForeignCluster: replicas 2 and 3 rejected replica 1');
     expect(message).to.include(
-      `begins with state version 1; this replica's begins with ${stateVersions.maximum}`,
+      `begins with state version 17; this replica's begins with ${stateVersions.maximum}`,
     );
     expect([2, 3].map((id) => cluster.replica(id).serving)).to.deep.equal([false, false]);
   });

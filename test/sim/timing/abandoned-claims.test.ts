@@ -16,7 +16,6 @@ import type { MethodTable } from '../../../src/api/table.js';
 import { Cancellation } from '../../../src/runtime/cancellation.js';
 import type { Session } from '../../../src/state/operation.js';
 import { claimVersionLimit } from '../../../src/state/writes/claim-rewrite.js';
-import { errorMessage } from '../../../src/runtime/errors.js';
 import { seed } from '../../support/run-settings.js';
 import { SimulatedCluster } from '../../support/simulated-cluster.js';
 import { contextOf, etcdApiOf, textOf } from './etcd-api.js';
@@ -277,34 +276,6 @@ for (const [engine, method] of [
       expect(waitersKey()).not.to.equal(undefined);
     });
   });
-
-describe(`A lock at an earlier state version (seed ${seed})`, () => {
-  async function tableAt(earlierStateVersion: number) {
-    const cluster = await SimulatedCluster.start({ engine: 'omnipaxos', seed, earlierStateVersion });
-    await cluster.pass(2000);
-    const table = etcdApiOf(cluster, 1);
-    const lock = () =>
-      cluster.run(methods.Lock(table, holder, new Cancellation()).then(() => 'acquired', textOf));
-    return { cluster, table, lock };
-  }
-
-  it('fails like a put at version 3', async () => {
-    const { cluster, table, lock } = await tableAt(3);
-    const put = { ...PutRequest.decode(Buffer.alloc(0)), key: Buffer.from('key') };
-    const ofPut = await cluster.run(table.call(KVService.put, put, contextOf()).then(String, errorMessage));
-    expect(await lock()).to.equal(`UNKNOWN ${ofPut}`);
-  });
-
-  it('can be repeated by its holder with a full quota at version 16', async () => {
-    const { cluster, table, lock } = await tableAt(16);
-    await cluster.run(table.call(LeaseService.leaseGrant, { ID: holder, TTL: 600n }, contextOf()));
-    await lock();
-    const alarm = { action: AlarmAction.ACTIVATE, memberID: 1n, alarm: AlarmType.NOSPACE };
-    await cluster.run(table.call(MaintenanceService.alarm, alarm, contextOf()));
-    expect(await lock()).to.equal('acquired');
-    expect(cluster.replica(1).view().get(`name/${holder}`)?.version).to.equal(1);
-  });
-});
 
 describe(`A claim that waits for the write rate of its prefix (seed ${seed})`, () => {
   it('delays no locks of other prefixes, however many pass it', async () => {

@@ -35,17 +35,9 @@ describe(`round trips between replicas (seed ${seed})`, () => {
     for (const count of await cluster.run(Promise.all(loads))) expect(count).to.be.within(1, 1.25);
   });
 
-  for (const [name, options, reads] of [
-    ['of five voters', { replicaCount: 5 }, 2],
-    ['before state version 16', { earlierStateVersion: 15 }, 1],
-  ] as const) {
-    it(`are two for a write at a follower ${name}`, async () => {
-      const { cluster, follower, put, get } = await distantCluster(roundTripMs, options);
-      expect(await cluster.run(roundTrips(cluster, 30, () => put(follower)))).to.be.within(2, 2.25);
-      expect(await cluster.run(roundTrips(cluster, 30, () => get(follower)))).to.be.within(
-        reads,
-        reads + 0.25,
-      );
-    });
-  }
+  it('are two for a write at a follower of five voters', async () => {
+    const { cluster, follower, put, get } = await distantCluster(roundTripMs, { replicaCount: 5 });
+    expect(await cluster.run(roundTrips(cluster, 30, () => put(follower)))).to.be.within(2, 2.25);
+    expect(await cluster.run(roundTrips(cluster, 30, () => get(follower)))).to.be.within(2, 2.25);
+  });
 });
