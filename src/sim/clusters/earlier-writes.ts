@@ -129,7 +129,7 @@ export class EarlierWrites {
     };
     if (version.hasVersionedStore && !(await this.#lease(`${writer}`, session))) return;
     let last: Command | undefined;
-    for (let count = 0; count < writesPerWriter && this.#raisedAtMs === undefined; count += 1) {
+    for (let count = 0; count < writesPerWriter; count += 1) {
       // A conversion needs several keys.
       const key = `${earlierPrefix}${writer}-${count % 3}`;
       const value = `${count} `;

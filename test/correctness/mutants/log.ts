@@ -1,4 +1,4 @@
-import { frequentCopies, upgradesFrom, type Mutant } from './mutant.js';
+import { upgradesFrom, type Mutant } from './mutant.js';
 
 const engine = 'paxos';
 
