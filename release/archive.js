@@ -5,6 +5,7 @@
 // The archive is built in a scratch folder, so that a failure leaves the previous one.
 import {
   cpSync,
+  globSync,
   existsSync,
   mkdirSync,
   readdirSync,
@@ -85,7 +86,7 @@ function replaceCodeCache() {
   const script = 'require("./build/src/nodejs/code-cache.js").writeCodeCache(process.argv[1])';
   const node = join(tree, 'lib/node/bin/node');
   const options = { cwd: synod, env: {} };
-  remove(join(synod, `${bundle}.cache`));
+  for (const cache of globSync('build/src/cli/**/*.cjs.cache', { cwd: synod })) remove(join(synod, cache));
   const isNative = process.platform === 'linux' && process.arch === cpu;
   if (!isNative || !succeeds(node, ['--version'], options))
     return console.error(

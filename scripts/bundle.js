@@ -1,14 +1,16 @@
 // Replaces the given compiled program by a bundle with its bytecode, because Node.js needs most of a start to load and compile 800 modules.
+// The bundle is split at each dynamic import, so that a command reads only the chunks that it needs.
 import { readFileSync } from 'node:fs';
-import { writeFile } from 'node:fs/promises';
+import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { basename, dirname, relative, resolve } from 'node:path';
-import { build } from 'esbuild';
-import { writeCodeCache } from '../build/src/nodejs/code-cache.js';
+import { build, transform } from 'esbuild';
+import { chunkFolderOf, writeCodeCache } from '../build/src/nodejs/code-cache.js';
 import { licensesOf, manifestOf } from './bundle-licenses.js';
 
 const entry = process.argv[2];
 const outdir = dirname(entry);
 const outfile = entry.replace(/\.js$/, '.bundle.cjs');
+const chunkFolder = chunkFolderOf(outfile);
 /** The libraries that every start of a replica loads. */
 const bundled = ['@bufbuild/protobuf', '@grpc/grpc-js', 'commander', 'crc-32', 'pino', 'sorted-btree', 'zod'];
 const { dependencies } = await manifestOf('.');
@@ -64,28 +66,55 @@ const englishOnly = {
     })),
 };
 
+/** commander imports this slow module for subcommands that are programs of their own, and Synod has none. */
+const withoutSubprograms = {
+  name: 'without-subprograms',
+  setup: ({ onResolve, onLoad }) => {
+    onResolve({ filter: /^node:child_process$/ }, ({ path, importer }) =>
+      importer.includes('/node_modules/commander/') ? { path, namespace: 'unused' } : undefined,
+    );
+    onLoad({ filter: /./, namespace: 'unused' }, () => ({ contents: 'export default {};' }));
+  },
+};
+
 const { metafile, outputFiles } = await build({
   entryPoints: [entry],
-  outfile,
+  outdir,
+  entryNames: basename(outfile, '.cjs'),
+  chunkNames: `${basename(chunkFolder)}/[name]-[hash]`,
+  outExtension: { '.js': '.cjs' },
   bundle: true,
-  // Only a script has a code cache. A module that is imported dynamically is still evaluated at its first use.
-  format: 'cjs',
-  supported: { 'dynamic-import': false },
+  splitting: true,
+  format: 'esm',
   platform: 'node',
   // grpc-js loads proto-loader only for services that Synod does not offer.
   external: [...Object.keys(dependencies).filter((name) => !bundled.includes(name)), '@grpc/proto-loader'],
-  // These globals are accessors, which V8 would call at each use.
-  banner: {
-    js: "(function (require, module, bundleUrl) { 'use strict'; const { Buffer, performance, process } = globalThis;",
-  },
-  footer: { js: '})' },
   metafile: true,
   write: false,
-  plugins: [englishOnly, modules],
+  plugins: [englishOnly, withoutSubprograms, modules],
 });
-// esbuild leaves other characters in comments and regular expressions. One of them would double the memory of the source.
-const escaped = (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`;
-await writeFile(outfile, outputFiles[0].text.replace(/[\x80-\uffff]/g, escaped));
+
+/** esbuild splits only ES modules, and only a script has a code cache. */
+async function scriptOf(chunk) {
+  const { code } = await transform(chunk, {
+    // This name gives a default import the meaning that it has in Node.js.
+    sourcefile: 'chunk.mjs',
+    format: 'cjs',
+    supported: { 'dynamic-import': false },
+    // These globals are accessors, which V8 would call at each use.
+    banner:
+      "(function (require, module, bundleUrl) { 'use strict'; const { Buffer, performance, process } = globalThis;",
+    footer: '})',
+  });
+  // esbuild leaves other characters in comments and regular expressions. One of them would double the memory of the source.
+  const escaped = (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`;
+  return code.replace(/[\x80-\uffff]/g, escaped);
+}
+
+await rm(chunkFolder, { recursive: true, force: true });
+await mkdir(chunkFolder);
+const scripts = await Promise.all(outputFiles.map(({ text }) => scriptOf(text)));
+for (const [index, { path }] of outputFiles.entries()) await writeFile(path, scripts[index]);
 writeCodeCache(resolve(outfile));
 await writeFile(
   entry,

@@ -2,10 +2,11 @@ import { Clerk, type ClerkTarget } from '../client/clerk.js';
 import { ClerkError, type EndpointFailure } from '../client/errors.js';
 import type { CallLimits } from '../client/calls/retry-loop.js';
 import { describeCallError } from '../rpc/describe-error.js';
+import { silentLogger, type Logger } from '../runtime/logger.js';
 import { clientCredentials, type CredentialFlags } from './credentials.js';
 import { CommandFailure, type FailureDetails, type FailureKind } from './errors.js';
+import type { LogLevel } from './flags.js';
 import { formatDuration } from './format.js';
-import { pinoLogger, type LogLevel } from './logger.js';
 import type { Terminal } from './terminal.js';
 
 /** Flags of every command that connects to a cluster. */
@@ -27,6 +28,13 @@ const readingCommands: readonly string[] = [
   ...['lease keep-alive', 'lease show', 'lease list'],
 ];
 
+/** A client command logs only at the level `debug`, so it usually need not load the library. */
+async function loggerOf(command: string, level: LogLevel): Promise<Logger> {
+  if (level !== 'debug' && level !== 'trace') return silentLogger;
+  const { pinoLogger } = await import('./logger.js');
+  return pinoLogger(level, { command });
+}
+
 /** Sends the requests of a command. @throws CommandFailure */
 export async function call<Value>(
   command: string,
@@ -35,7 +43,7 @@ export async function call<Value>(
   send: (clerk: Clerk, limits: CallLimits) => Promise<Value>,
 ): Promise<Value> {
   const { timeout: timeoutMs, logLevel } = flags;
-  const logger = pinoLogger(logLevel, { command });
+  const logger = await loggerOf(command, logLevel);
   const target = targetOf(flags);
   const options = { ...target, ...(await clientCredentials(flags)) };
   const { sharedClerks } = terminal;

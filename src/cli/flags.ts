@@ -6,7 +6,10 @@ import { defaultEngine } from '../bootstrap/defaults.js';
 import type { MemberOption } from '../bootstrap/members.js';
 import { wrongUsage } from './errors.js';
 import { formatDuration, parseDuration } from './format.js';
-import { logLevels, type LogLevel } from './logger.js';
+
+/** Log levels, from most to least verbose. */
+export const logLevels = ['trace', 'debug', 'info', 'warn', 'error', 'silent'] as const;
+export type LogLevel = (typeof logLevels)[number];
 
 export const votingEngines = ['paxos', 'omnipaxos'] as const satisfies readonly EngineName[];
 export const anyEngines = [...votingEngines, 'primary-backup'] as const satisfies readonly AnyEngineName[];

@@ -3,11 +3,8 @@ import { pino } from 'pino';
 import { EventLimit } from '../runtime/event-limit.js';
 import { ignore, type LogFields, type Logger } from '../runtime/logger.js';
 import { printable, shortened } from '../runtime/printable.js';
+import type { LogLevel } from './flags.js';
 import { lineWidth, wrap } from './layout.js';
-
-/** Log levels, from most to least verbose. */
-export const logLevels = ['trace', 'debug', 'info', 'warn', 'error', 'silent'] as const;
-export type LogLevel = (typeof logLevels)[number];
 
 /** Clients and peers cause some of the texts. */
 const textLimit = 500;

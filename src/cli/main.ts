@@ -1,6 +1,5 @@
 #!/usr/bin/env node
 import { basename } from 'node:path';
-import { guardExit } from '../nodejs/forced-exit.js';
 import { nameProcess } from '../nodejs/process-defaults.js';
 import { runProcess } from './process.js';
 import { run } from './program.js';
@@ -11,6 +10,8 @@ const words = [...link, ...process.argv.slice(2)];
 const [command] = words;
 if (command === 'etcd' || command === 'etcdutl') nameProcess(command, words.slice(1));
 else nameProcess('synod', words);
-if (command === 'serve' || command === 'etcd') guardExit();
 /** The file that runs the bundle awaits this, because a bundle cannot. */
-export const completion = runProcess((commandLine, terminal) => run([...link, ...commandLine], terminal));
+export const completion = runProcess(async (commandLine, terminal) => {
+  if (command === 'serve' || command === 'etcd') (await import('../nodejs/forced-exit.js')).guardExit();
+  return run([...link, ...commandLine], terminal);
+});

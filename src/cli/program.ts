@@ -86,6 +86,10 @@ export function synodProgram(terminal: Terminal, setExitCode: SetExitCode): Comm
 /** Runs a command line of `synod` and returns its exit code. Never rejects. */
 export async function run(commandLine: readonly string[], terminal: Terminal): Promise<ExitCode> {
   let exitCode: ExitCode = exitCodes.done;
-  const program = synodProgram(terminal, (code) => (exitCode = code));
+  const setExitCode: SetExitCode = (code) => (exitCode = code);
+  // Defining all other commands would take a tenth of the time of a client command.
+  const named = clientDefinitions().filter(({ name }) => name === commandLine[0]);
+  const program =
+    named.length > 0 ? newProgram(named, terminal, setExitCode) : synodProgram(terminal, setExitCode);
   return (await runProgram(program, withGoSyntax(commandLine), terminal)) || exitCode;
 }

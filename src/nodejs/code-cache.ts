@@ -1,13 +1,24 @@
-import { readFileSync, writeFileSync } from 'node:fs';
-import { createRequire } from 'node:module';
-import { fileURLToPath } from 'node:url';
-import { Script } from 'node:vm';
-import { crc32 } from 'node:zlib';
+import type { Script } from 'node:vm';
 import { setV8Flag } from './v8-flags.js';
 
-// Compiling a bundle takes a third of a start, and the cache of Node.js needs a writable folder. A bundle is a script in ASCII whose value is a `Program`.
+// Compiling a bundle takes a third of a start, and the cache of Node.js needs a writable folder. A bundle consists of a first chunk and a
+// folder of others. Each chunk is a script in ASCII whose value is a `Program`.
 
-type Program = (require: NodeJS.Require, module: { exports?: unknown }, bundleUrl: string) => void;
+// An `import` of a built-in module evaluates all of its lazy exports, which would add a tenth to the time of a client command.
+const { globSync, readFileSync, writeFileSync } = process.getBuiltinModule('node:fs');
+const { createRequire } = process.getBuiltinModule('node:module');
+const { dirname, join } = process.getBuiltinModule('node:path');
+const { fileURLToPath } = process.getBuiltinModule('node:url');
+const vm = process.getBuiltinModule('node:vm');
+const { crc32 } = process.getBuiltinModule('node:zlib');
+
+interface Module {
+  exports?: unknown;
+}
+
+type Program = (require: (specifier: string) => unknown, module: Module, bundleUrl: string) => void;
+
+export const chunkFolderOf = (path: string): string => path.replace(/\.cjs$/, '');
 
 const checksumBytes = 4;
 const cachePathOf = (path: string): string => `${path}.cache`;
@@ -27,11 +38,17 @@ function cachedCode(path: string, source: Buffer): Buffer | undefined {
   }
 }
 
-/** Compiles every function of a bundle, and stores the bytecode beside it. */
+/** Compiles every function of a bundle, and stores the bytecode beside each chunk. */
 export function writeCodeCache(path: string): void {
+  const folder = chunkFolderOf(path);
+  const others = globSync('*.cjs', { cwd: folder }).map((name) => join(folder, name));
+  for (const chunk of [path, ...others]) writeChunkCache(chunk);
+}
+
+function writeChunkCache(path: string): void {
   const source = readFileSync(path);
   setV8Flag('--no-lazy');
-  const script = new Script(source.toString('latin1'), { filename: path });
+  const script = new vm.Script(source.toString('latin1'), { filename: path });
   // The cache records the flags, which must be those of the processes that load it.
   setV8Flag('--lazy');
   const code = script.createCachedData();
@@ -44,13 +61,24 @@ export function writeCodeCache(path: string): void {
 export function compileBundle(path: string): Script {
   const source = readFileSync(path);
   const cachedData = cachedCode(path, source);
-  return new Script(source.toString('latin1'), { filename: path, ...(cachedData && { cachedData }) });
+  return new vm.Script(source.toString('latin1'), { filename: path, ...(cachedData && { cachedData }) });
 }
 
-/** Returns the exports of the bundle. */
+/** Returns the exports of the bundle. Each further chunk is read when it is first required. */
 export function runBundle(url: URL): unknown {
-  const module: { exports?: unknown } = {};
-  const program = compileBundle(fileURLToPath(url)).runInThisContext() as Program;
-  program(createRequire(url), module, url.href);
-  return module.exports;
+  const requireExternal = createRequire(url);
+  const modules = new Map<string, Module>();
+  const load = (path: string): unknown => {
+    const loaded = modules.get(path);
+    if (loaded !== undefined) return loaded.exports;
+    const require = (specifier: string): unknown =>
+      specifier.startsWith('.') ? load(join(dirname(path), specifier)) : requireExternal(specifier);
+    const module: Module = {};
+    const program = compileBundle(path).runInThisContext() as Program;
+    program(require, module, url.href);
+    // Imports are never circular, so a chunk is registered only once it has run without an error.
+    modules.set(path, module);
+    return module.exports;
+  };
+  return load(fileURLToPath(url));
 }

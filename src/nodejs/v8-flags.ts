@@ -3,7 +3,6 @@
  * prints to standard error, and a frozen flag or a changed binding aborts the process. A line newer than the tested ones therefore runs
  * with its defaults. Everything that depends on this file must remain correct then, and keep its memory bounded.
  */
-import { setFlagsFromString } from 'node:v8';
 
 /** Raise this once `make test-real` passes on the next line with the new value. */
 const newestTestedLine = 26;
@@ -12,5 +11,5 @@ export const isTestedLine = Number.parseInt(process.versions.node, 10) <= newest
 
 /** Does nothing on a line that has not been tested. */
 export function setV8Flag(flag: string): void {
-  if (isTestedLine) setFlagsFromString(flag);
+  if (isTestedLine) process.getBuiltinModule('node:v8').setFlagsFromString(flag);
 }

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import type { Command, Option } from 'commander';
 import { tokenVariable } from '../../src/cli/credentials.js';
 import { exitCodes, failureKinds } from '../../src/cli/errors.js';
-import { logLevels } from '../../src/cli/logger.js';
+import { logLevels } from '../../src/cli/flags.js';
 import { synodProgram } from '../../src/cli/program.js';
 import { readyLine, replicaLine, serverLine, viewServiceLine } from '../../src/cli/serve/startup-lines.js';
 import { allowFuseVariable } from '../../src/nodejs/directory-lock.js';

@@ -1,7 +1,9 @@
 import { expect } from 'chai';
+import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { freePorts } from '../support/free-ports.js';
 
 const root = fileURLToPath(new URL('../../src/', import.meta.url));
 const staticImport = /^(?:import|export)\b(?:[^'"=;]*\bfrom)?\s*['"](\.[^'"]+)['"];/gm;
@@ -26,6 +28,53 @@ const constants = ['bootstrap/build-info.js', 'bootstrap/defaults.js', 'sim/defa
 const serverFiles = (files: readonly string[]): string[] =>
   files.filter((file) => serverCode.test(file) && !constants.includes(file));
 
+/** Makes a process print the size of the chunks that it has read, and the modules that it has loaded besides. */
+const loadReporter = `
+  const fs = process.getBuiltinModule('node:fs');
+  const read = fs.readFileSync;
+  let bytes = 0;
+  fs.readFileSync = (path, ...rest) => {
+    const content = read(path, ...rest);
+    if (String(path).endsWith('.cjs')) bytes += content.length;
+    return content;
+  };
+  const packages = process.getBuiltinModule('node:module').createRequire(process.execPath).cache;
+  process.on('exit', () => fs.writeSync(3, JSON.stringify([bytes, Object.keys(packages), process.moduleLoadList])));`;
+
+describe('The bundled command', () => {
+  for (const words of [
+    'get key',
+    'put key value',
+    'del key',
+    'list',
+    'export',
+    'lease list',
+    'compact 1',
+    'status',
+    'member list',
+    'quota list',
+    'shard list',
+  ]) {
+    it(`reads a quarter of the bundle at most, and loads no package: ${words}`, async () => {
+      const [port] = await freePorts(1);
+      const preload = `--import=data:text/javascript,${encodeURIComponent(loadReporter)}`;
+      const flags = ['--endpoints', `127.0.0.1:${port}`, '--timeout', '50ms'];
+      const { stderr, stdout, output } = spawnSync(
+        process.execPath,
+        [preload, join(root, 'cli/main.js'), ...words.split(' '), ...flags],
+        { encoding: 'utf8', stdio: ['ignore', 'pipe', 'pipe', 'pipe'] },
+      );
+      expect(stdout + stderr, 'it has called the endpoint').to.include(`:${port}`);
+      const [bytes, packages, builtins] = JSON.parse(output[3]!) as [number, string[], string[]];
+      expect(bytes).to.be.within(500_000, 2_000_000);
+      expect(packages).to.deep.equal([]);
+      expect(builtins).to.include('NativeModule http2');
+      for (const name of ['child_process', 'worker_threads'])
+        expect(builtins).not.to.include(`NativeModule ${name}`);
+    });
+  }
+});
+
 describe('Lazy loading of commands', () => {
   it('parses the command line without code of servers and simulations', () => {
     const files = ['cli/process.js', 'cli/program.js'].flatMap(staticImportsOf);
@@ -35,8 +84,12 @@ describe('Lazy loading of commands', () => {
 
   for (const command of [
     'keys/commands',
+    'keys/export',
+    'keys/import',
     'keys/lease',
+    'keys/list',
     'keys/lock',
+    'keys/transaction',
     'member/commands',
     'shell/command',
     'status/command',

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { execFile } from 'node:child_process';
-import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
@@ -46,6 +46,25 @@ describe('the code cache of a bundle', () => {
       }
       rmSync(`${path}.cache`);
       expect(await evaluate(outcome, path)).to.equal('[false,1]');
+    } finally {
+      await directory.remove();
+    }
+  });
+
+  it('covers each chunk, which runs once and only when it is required', async () => {
+    const directory = await temporaryDirectory();
+    try {
+      const path = join(directory.path, 'program.cjs');
+      const chunk = join(directory.path, 'program', 'chunk.cjs');
+      const chunkOf = (value: string) => `(function (require, module) { module.exports = ${value}; })`;
+      mkdirSync(join(directory.path, 'program'));
+      writeFileSync(path, chunkOf("require('./program/chunk.cjs') + require('./program/other.cjs')"));
+      writeFileSync(chunk, chunkOf('globalThis.runs = (globalThis.runs ?? 0) + 1'));
+      writeFileSync(join(directory.path, 'program', 'other.cjs'), chunkOf("require('./chunk.cjs')"));
+      writeFileSync(join(directory.path, 'program', 'unused.cjs'), chunkOf('process.exit(1)'));
+      await evaluate('cache.writeCodeCache(path)', path);
+      expect(await evaluate(outcome, path)).to.equal('[true,2]');
+      expect(await evaluate(isCached, chunk)).to.equal('true');
     } finally {
       await directory.remove();
     }

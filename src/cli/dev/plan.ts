@@ -12,8 +12,8 @@ import {
   defaultReplicaCount,
   loopbackAddresses,
   viewServiceAddress,
+  type LogLevel,
 } from '../flags.js';
-import type { LogLevel } from '../logger.js';
 import type { RetentionFlags } from '../serve/retention.js';
 import { replicaDirectory, spareDirectory } from './directory.js';
 import { faultToleranceText, nextSteps } from './messages.js';

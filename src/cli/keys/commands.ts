@@ -1,20 +1,12 @@
-import { readFile } from 'node:fs/promises';
-import { z } from 'zod';
-import * as check from '../../client/arguments.js';
-import type { Change, Comparison, Condition, Entry, Keys, Transaction } from '../../client/store/requests.js';
-import { ExternalSort } from '../../nodejs/external-sort.js';
-import { usableHeapBytes } from '../../nodejs/memory.js';
+import type { Change, Entry, Keys } from '../../client/store/requests.js';
 import { receiveLimitBytes } from '../../rpc/channel.js';
-import { JsonError, parseJson } from '../../runtime/json-parser.js';
-import { decodeText } from '../../runtime/text.js';
 import { call, type ClientFlags } from '../client.js';
 import { CommandFailure, exitCodes, type ExitCode } from '../errors.js';
 import { checkPrefix, type EmptyPrefixFlags } from '../flags.js';
 import { printJson, printResult, waitForReader, whenAborted, type Terminal } from '../terminal.js';
-import { acceptedByClerk, checked, invalidInput, unreadable } from './input.js';
+import { invalidInput } from './input.js';
 import { bytesText, keyField, keyText, valueField } from './output.js';
 import { waitWithWarning } from './waiting.js';
-import { transactKeepingLeases } from './present-leases.js';
 
 export interface GetFlags extends ClientFlags {
   readonly raw?: boolean;
@@ -63,7 +55,7 @@ export async function putHashCommand(
 }
 
 /** Waits for the input of a write. @throws CommandFailure */
-function unlessInterrupted<Input>(input: Promise<Input>, terminal: Terminal): Promise<Input> {
+export function unlessInterrupted<Input>(input: Promise<Input>, terminal: Terminal): Promise<Input> {
   const interrupted = whenAborted(terminal.interrupted).then(() => {
     throw new CommandFailure({
       kind: 'interrupted',
@@ -101,18 +93,14 @@ export interface KeysFlags extends ClientFlags {
   readonly prefix?: boolean;
 }
 
-export interface ListFlags extends ClientFlags {
-  readonly values?: boolean;
-}
-
 export interface WatchFlags extends KeysFlags {
   readonly fromRevision?: number;
 }
 
-const allKeys: Keys = { from: '\0', to: '\0' };
+export const allKeys: Keys = { from: '\0', to: '\0' };
 const keysOf = (key: string, { prefix }: KeysFlags): Keys => (prefix ? { prefix: key } : key);
 
-const entryToJson = (entry: Entry, withValue = true): object => ({
+export const entryToJson = (entry: Entry, withValue = true): object => ({
   ...keyField(entry),
   revision: entry.revision,
   ...(withValue && valueField(entry)),
@@ -129,43 +117,6 @@ export async function deleteCommand(
     clerk.delete(flags.prefix && key === '' ? allKeys : keysOf(key, flags), limits),
   );
   return printResult(terminal, flags, { deleted }, `${deleted}\n`);
-}
-
-/** A longer list waits in a temporary file. */
-const listMemoryBytes = (): number => usableHeapBytes() / 8;
-
-/** @throws CommandFailure */
-export async function listCommand(prefix: string, flags: ListFlags, terminal: Terminal): Promise<ExitCode> {
-  const { json, values } = flags;
-  const entries = new ExternalSort<{ readonly text: string }>({
-    bytesOf: ({ text }) => text.length,
-    memoryBytes: listMemoryBytes(),
-  });
-  await call('list', flags, terminal, async (clerk, limits) => {
-    const listed = clerk.list({ prefix }, { ...limits, keysOnly: !values });
-    for await (const entry of listed) {
-      if (json) await entries.add({ text: JSON.stringify(entryToJson(entry, values === true)) });
-      else terminal.out(`${keyText(entry)}${values ? `\t${bytesText(entry.bytes)}` : ''}\n`);
-      if (!(await waitForReader(terminal))) return;
-    }
-    if (json) await printEntries(entries.sorted(), terminal);
-  }).finally(() => entries.close());
-  return exitCodes.done;
-}
-
-/** JSON is printed at the end, because an error takes its place. */
-async function printEntries(
-  entries: AsyncIterable<{ readonly text: string }>,
-  terminal: Terminal,
-): Promise<void> {
-  terminal.out('{"entries":[');
-  let separator = '';
-  for await (const entry of entries) {
-    printResult(terminal, {}, {}, separator + entry.text);
-    separator = ',';
-    if (!(await waitForReader(terminal))) return;
-  }
-  terminal.out(']}\n');
 }
 
 const changeToJson = (change: Change): object =>
@@ -194,60 +145,5 @@ export async function watchCommand(key: string, flags: WatchFlags, terminal: Ter
   });
   // After an error, the reader still gets all earlier changes.
   terminal.runsUntilStopped?.();
-  return exitCodes.done;
-}
-
-const KeysInput = acceptedByClerk<Keys>(check.keys, 'keys', check.rangeFields);
-/** An empty text is usually a variable of a script that is not set. */
-const DeletedKeysInput = KeysInput.refine(
-  (keys) => typeof keys === 'string' || !Object.values(keys).includes(''),
-  `an empty "prefix" or "from" would begin at the first key; all keys are ${JSON.stringify(allKeys)}`,
-);
-const ConditionInput = acceptedByClerk<Condition | Comparison>(
-  check.condition,
-  'condition',
-  check.textConditionFields,
-);
-const StepInput = z.union(
-  [
-    z.strictObject({ put: z.string(), value: z.string() }),
-    z.strictObject({ delete: DeletedKeysInput }),
-    z.strictObject({ get: KeysInput }),
-  ],
-  'expected "put" with "value", or "delete", or "get"',
-);
-const TransactionInput = z.strictObject({
-  if: z.array(ConditionInput).default([]),
-  then: z.array(StepInput),
-  else: z.array(StepInput).default([]),
-});
-
-/** @throws CommandFailure */
-async function readTransaction(path: string, terminal: Terminal): Promise<Transaction> {
-  try {
-    const bytes = await (path === '-' ? terminal.readInput(receiveLimitBytes) : readFile(path));
-    return checked(TransactionInput, parseJson(decodeText(bytes)));
-  } catch (error) {
-    if (!(error instanceof JsonError)) throw unreadable(path, error);
-    throw invalidInput(`the transaction is invalid: ${error.message}`);
-  }
-}
-
-/** Runs the transaction in a file, or for `-` on standard input. @throws CommandFailure */
-export async function transactionCommand(
-  path: string,
-  flags: ClientFlags,
-  terminal: Terminal,
-): Promise<ExitCode> {
-  const transaction = await unlessInterrupted(readTransaction(path, terminal), terminal);
-  const { results, ...outcome } = await call('txn', flags, terminal, (clerk, limits) =>
-    transactKeepingLeases(transaction, clerk, limits),
-  );
-  const printed = results.map((result) =>
-    result === undefined || typeof result === 'number'
-      ? (result ?? null)
-      : result.map((entry) => entryToJson(entry)),
-  );
-  printJson(terminal, { ...outcome, results: printed });
   return exitCodes.done;
 }

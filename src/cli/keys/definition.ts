@@ -3,7 +3,6 @@ import { clientOptions, emptyPrefixOption, integer, valueOption, withUsageError 
 import type { CommandDefinition, CommandGroup } from '../parser.js';
 
 const commands = () => import('./commands.js');
-const transfers = () => import('./export-import.js');
 const leases = () => import('./lease.js');
 
 /** The largest that etcd accepts. */
@@ -88,7 +87,7 @@ export const rangeDefinitions = (): CommandDefinition[] => [
     arguments: [prefix],
     options: [...clientOptions(), new Option('--values', 'also print the values, separated by a tab')],
     example: 'synod list user/ --values',
-    load: async () => (await commands()).listCommand,
+    load: async () => (await import('./list.js')).listCommand,
   },
   {
     name: 'watch',
@@ -111,7 +110,7 @@ export const rangeDefinitions = (): CommandDefinition[] => [
 Input:
   {"if": [{"key": "a", "exists": false}], "then": [{"put": "a", "value": "1"}], "else": [{"get": "a"}]}`,
     example: 'synod txn transaction.json',
-    load: async () => (await commands()).transactionCommand,
+    load: async () => (await import('./transaction.js')).transactionCommand,
   },
   {
     name: 'export',
@@ -119,7 +118,7 @@ Input:
     arguments: [new Argument('[prefix]', 'key prefix; by default all keys')],
     options: [...clientOptions(), emptyPrefixOption()],
     example: 'synod export user/',
-    load: async () => (await transfers()).exportCommand,
+    load: async () => (await import('./export.js')).exportCommand,
   },
   {
     name: 'import',
@@ -133,7 +132,7 @@ Input:
       ).choices(['skip', 'permanent']),
     ],
     example: 'synod import entries.jsonl',
-    load: async () => (await transfers()).importCommand,
+    load: async () => (await import('./import.js')).importCommand,
   },
 ];
 

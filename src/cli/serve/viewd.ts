@@ -1,6 +1,7 @@
 import { startViewService } from '../../server/start-view-service.js';
 import type { ExitCode } from '../errors.js';
-import { pinoLogger, type LogLevel } from '../logger.js';
+import type { LogLevel } from '../flags.js';
+import { pinoLogger } from '../logger.js';
 import type { Terminal } from '../terminal.js';
 import { runServer } from './run-server.js';
 import { checkExposure, serverTls, type ServerTlsFlags } from './security.js';

@@ -9,52 +9,12 @@ import { toBinaryString } from '../../runtime/bytes.js';
 import { JsonError, JsonParser, type JsonNode } from '../../runtime/json-parser.js';
 import { decodeLines } from '../../runtime/text.js';
 import { call, clerkFailure, targetOf, type ClientFlags } from '../client.js';
-import { CommandFailure, exitCodes, type ExitCode, type FailureDetails } from '../errors.js';
-import { checkPrefix, type EmptyPrefixFlags } from '../flags.js';
+import { CommandFailure, type ExitCode, type FailureDetails } from '../errors.js';
 import { counted } from '../format.js';
-import { printJson, printResult, Progress, waitForReader, type Terminal } from '../terminal.js';
-import { checked, inputName, invalidInput, unreadable } from './input.js';
-import { hexadecimal } from './lease.js';
-import { keyField, valueField } from './output.js';
-
-/** Between lines of progress, if standard error is not a terminal. */
-const progressIntervalMs = 10_000;
-
-/** Prints entries as JSON lines. @throws CommandFailure */
-export async function exportCommand(
-  prefix: string | undefined,
-  flags: ClientFlags & EmptyPrefixFlags,
-  terminal: Terminal,
-): Promise<ExitCode> {
-  if (prefix !== undefined) checkPrefix(prefix, flags);
-  let exported = 0;
-  const progress = new Progress(terminal, flags.json ?? false);
-  progress.repeat(() => `exported ${counted(exported, 'key')}`, progressIntervalMs);
-  await call('export', flags, terminal, async (clerk, limits) => {
-    for await (const entry of clerk.list({ prefix: prefix ?? '' }, limits)) {
-      const lease = entry.leaseId === undefined ? {} : { lease: hexadecimal(entry.leaseId) };
-      printJson(terminal, { ...keyField(entry), ...valueField(entry), ...lease });
-      if (!(await waitForReader(terminal))) return;
-      exported += 1;
-    }
-  })
-    .catch((error: unknown) => {
-      // A pipeline hides the exit code, and a file outlives it. With --json, the error itself is the last line.
-      if (!flags.json) printJson(terminal, { error: { message: 'this export is incomplete' } });
-      throw error instanceof CommandFailure && exported > 0 ? exportFailure(error.details, exported) : error;
-    })
-    .finally(() => progress.end());
-  return (await waitForReader(terminal, 0)) ? exitCodes.done : exitCodes.outputClosed;
-}
-
-function exportFailure(cause: FailureDetails, exported: number): CommandFailure {
-  const remedy =
-    cause.reason === 'REVISION_COMPACTED'
-      ? '; export to a file, which is faster than a slow reader, or use `synod snapshot save`'
-      : '';
-  const message = `${cause.message}; the export is incomplete after ${counted(exported, 'key')}${remedy}`;
-  return new CommandFailure({ ...cause, message });
-}
+import { printResult, Progress, type Terminal } from '../terminal.js';
+import { progressIntervalMs } from './export.js';
+import { checked } from './input-schema.js';
+import { inputName, invalidInput, unreadable } from './input.js';
 
 const emptyKey = 'a key has at least 1 byte';
 const EntryInput = z.strictObject({
