@@ -164,8 +164,9 @@ test-labs-on-disks: build-tests
 	$(SCENARIOS) --runs 1 --suite paxos --disk real
 	$(SCENARIOS) --runs 1 --suite kvpaxos --disk real --reads log
 
-compat: build-tests ## upgrade clusters of each release, and run its examples; needs the git history
-	$(BIN)/mocha $(call tests_in,compat)
+compat: build-tests ## upgrade the data of each release, and run the programs of the last one; needs the git history
+	node build/test/external/compatibility/releases/build.js
+	$(MOCHA) --jobs $(REAL_JOBS) $(call tests_in,compat)
 
 # test-linux and interop both use these two clients.
 build/interop/.shared: $(wildcard test/external/interop/node/*)
@@ -319,7 +320,7 @@ lint: lint-parts typecheck lint-patterns ## check types, style, regular expressi
 	@rm -rf build/gen-fresh && $(BIN)/buf generate -o build/gen-fresh && \
 	  $(BIN)/buf generate --template buf.gen.etcd.yaml -o build/gen-fresh
 	@diff -r gen build/gen-fresh/gen || { echo 'gen/ differs from what proto/ generates: run make gen and commit it' >&2; exit 1; }
-	for old in test/fixtures/*/descriptors.binpb; do $(BIN)/buf breaking --against "$$old" || exit; done
+	for old in test/fixtures/api/*/descriptors.binpb test/fixtures/format-*/descriptors.binpb; do $(BIN)/buf breaking --against "$$old" || exit; done
 	$(BIN)/depcruise src test bench --config .dependency-cruiser.js --output-type err
 	$(BIN)/oxfmt --check
 

@@ -177,7 +177,7 @@ describe('a backup of several groups', () => {
         const { replica } = await restored(groups, path);
         await expectRefusal(replica.address, 'comes from cluster unrelated', '--accept-unknown-origin');
       }
-      const { replica } = await restored(groups, join(fixturesDirectory, 'format-9', backupFile));
+      const { replica } = await restored(groups, join(fixturesDirectory, 'release-2d765efa', backupFile));
       const { keyCount } = replica.status();
       const deletion = `deletes ${keyCount} of its ${keyCount} keys`;
       await expectRefusal(replica.address, `${deletion}.* add --accept-unknown-origin`);

@@ -1,4 +1,4 @@
-// Each function leaves an archive in a directory. Run by the release that a fixture is of, they have written the fixtures `archive-*`.
+// Each function leaves an archive in a directory. Run by the release that a fixture is of, they have written the fixtures `release-*/archive-*`.
 
 import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';

@@ -33,7 +33,7 @@ describe('the archive of an incident', () => {
   afterEach(() => directory.remove());
 
   it('has the write of another group at the revision that a backup names', async () => {
-    const archive = await copyOf('archive-1-shards');
+    const archive = await copyOf('release-960a6d5d/archive-shards');
     const counts = [];
     for (const revision of ['2049', '2050', '3074'])
       counts.push((await restore(directory.path, archive, '--at-revision', revision)).field('keys'));
@@ -41,8 +41,12 @@ describe('the archive of an incident', () => {
   });
 
   for (const [fixture, ttlSeconds, warning] of [
-    ['archive-1-absence', 86_400, /users and roles at revision 3 are uncertain.*TTL of 86400 seconds/s],
-    ['archive-2', 3600, /^$/],
+    [
+      'release-960a6d5d/archive-absence',
+      86_400,
+      /users and roles at revision 3 are uncertain.*TTL of 86400 seconds/s,
+    ],
+    ['release-0.5.0/archive-absence', 3600, /^$/],
   ] as const)
     it(`keeps authentication and the lease of a revision in an absence (${fixture})`, async () => {
       const { file, stderr } = await run(
@@ -63,7 +67,7 @@ describe('the archive of an incident', () => {
     const [lost, later] = ['7f3811be221c1181', 'caec70578cdf660e'];
 
     it('lists them for a revision that both have, and a flag chooses the parent', async () => {
-      const archive = await copyOf('archive-1-loss');
+      const archive = await copyOf('release-960a6d5d/archive-loss');
       const refused = await restore(directory.path, archive, '--at-revision', '4');
       expect(refused.exitCode).to.equal(exitCodes.usage);
       for (const text of [refused.stderr, (await runCommandLine(['backup', 'list', archive])).stdout])
@@ -89,7 +93,7 @@ describe('the archive of an incident', () => {
     });
 
     it('lets an undo read the cluster only for a moment of its own history', async () => {
-      const archive = await copyOf('archive-1-loss');
+      const archive = await copyOf('release-960a6d5d/archive-loss');
       const [before, after] = (await (await Archive.open(archive)).spans()).map(({ periods }) => ({
         timeMs: periods.at(-1)!.toMs,
       }));
@@ -131,7 +135,7 @@ describe('the archive of an incident', () => {
       run(archive, '--at-revision', '3074', '--id', `${id}`, '--peers', '1=a:1,2=b:1,3=c:1', ...words);
 
     it('gives one cluster although a command is repeated, and then a new one', async () => {
-      const archive = await copyOf('archive-1-shards');
+      const archive = await copyOf('release-960a6d5d/archive-shards');
       const results = [];
       for (const id of [1, 2, 2, 3, 1, 2]) results.push(await member(archive, id));
       const ids = results.map(({ clusterId }) => clusterId);
@@ -141,7 +145,10 @@ describe('the archive of an incident', () => {
     });
 
     it('prints commands that work from a copy, and only for that moment and those members', async () => {
-      const [archive, copy] = [await copyOf('archive-1-shards'), await copyOf('archive-1-shards')];
+      const [archive, copy] = [
+        await copyOf('release-960a6d5d/archive-shards'),
+        await copyOf('release-960a6d5d/archive-shards'),
+      ];
       const abandoned = await member(archive, 1);
       const { commands, clusterId, digest, restoreId } = await member(archive, 1, '--restore-id', 'new');
       expect(clusterId).not.to.equal(abandoned.clusterId);
@@ -157,7 +164,7 @@ describe('the archive of an incident', () => {
     });
 
     it('is incomplete until it has all groups, also across a file for etcd', async () => {
-      const archive = await copyOf('archive-1-shards');
+      const archive = await copyOf('release-960a6d5d/archive-shards');
       const group = async (number: number) =>
         (await member(archive, 1, '--group', `${number}`, '--peers', `1=a:${number}`)).restoreId;
       const forEtcd = async () => (await run(archive, '--at-revision', '3074', '--format', 'etcd')).restoreId;

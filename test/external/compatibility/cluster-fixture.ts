@@ -1,7 +1,6 @@
 import { mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { stateVersionOf } from '../../../src/state/versions.js';
 import { EtcdClient, puts, remove, txn } from '../../api/etcd/etcd-client.js';
 import { temporaryDirectory } from '../../system/processes/temporary-directory.js';
 import { MixedCluster, shortLog } from './cluster.js';
@@ -47,8 +46,7 @@ export async function writeClusterFixture(format: string, engine: string, softwa
       '--endpoints',
       cluster.endpoints.join(),
     );
-    if (stateVersionOf(await cluster.stateVersion()).defersDeletions)
-      await beginDeferredDeletion(cluster.endpoints[0]!);
+    await beginDeferredDeletion(cluster.endpoints[0]!);
     await cluster.stop('SIGKILL');
     if (!cluster.ids.includes(3)) await rm(cluster.dataOf(3), { recursive: true });
     await writeFile(join(path, contentsFile), JSON.stringify(contents));

@@ -6,7 +6,7 @@ import { peerAddressOf } from '../../../src/server/addresses.js';
 import type { EndpointStatus, ReachableStatus } from '../../../src/status/report.js';
 import { runCommandLine } from '../../cli/fake-terminal.js';
 import { freePorts } from '../../support/free-ports.js';
-import type { TestProcess } from '../../support/process.js';
+import type { ExitedProcess, TestProcess } from '../../support/process.js';
 import { hangLimitMs } from '../../support/run-settings.js';
 import { until } from '../../support/until.js';
 import type { Software } from './software.js';
@@ -19,6 +19,8 @@ export const shortLog = ['--log-limit-slots', '64', '--log-limit-bytes', '2MiB']
 export class MixedCluster {
   /** The current voters. Those beyond the founders have joined. */
   ids: readonly number[] = founders;
+  /** The flags that only one replica gets, at each of its starts. */
+  readonly ownFlags = new Map<number, readonly string[]>();
   readonly #running = new Map<number, TestProcess>();
 
   private constructor(
@@ -55,15 +57,25 @@ export class MixedCluster {
     return join(this.path, String(id));
   }
 
+  /** Starts a process that the other methods neither wait for nor stop. */
+  launch(software: Software, id: number, ...flags: string[]): TestProcess {
+    const identity = founders.includes(id)
+      ? ['--id', String(id), '--peers', this.peers, '--engine', this.engine]
+      : ['--join', founders.map((one) => this.#peerAddress(one)).join(), '--listen', this.#address(id)];
+    const allFlags = [...this.flags, ...(this.ownFlags.get(id) ?? []), ...flags];
+    return software.start('serve', ...identity, '--data-dir', this.dataOf(id), ...allFlags);
+  }
+
+  /** Starts a replica that must exit by itself. */
+  async startUntilExit(software: Software, id: number): Promise<ExitedProcess> {
+    const replica = this.launch(software, id);
+    await this.until(`replica ${id} exits`, () => replica.exit !== undefined).finally(() => replica.stop());
+    return await replica.exited;
+  }
+
   /** Starts replicas, and waits until all running ones serve. */
   async start(software: Software, ids = this.ids, ...flags: string[]): Promise<void> {
-    for (const id of ids) {
-      const identity = founders.includes(id)
-        ? ['--id', String(id), '--peers', this.peers, '--engine', this.engine]
-        : ['--join', founders.map((one) => this.#peerAddress(one)).join(), '--listen', this.#address(id)];
-      const words = [...identity, '--data-dir', this.dataOf(id), ...this.flags, ...flags];
-      this.#running.set(id, software.start('serve', ...words));
-    }
+    for (const id of ids) this.#running.set(id, this.launch(software, id, ...flags));
     await this.until('the replicas listen', () =>
       ids.every((id) => this.processOf(id).stdout.includes('\n')),
     );
@@ -114,9 +126,21 @@ export class MixedCluster {
     return Math.max(...all.map(({ stateVersion }) => stateVersion));
   }
 
-  async untilUpgraded(expected: number = stateVersions.maximum): Promise<void> {
-    await this.untilStatus('the state version is raised', (all) =>
+  async untilStateVersion(expected: number): Promise<void> {
+    await this.untilStatus(`the state version is ${expected}`, (all) =>
       all.every(({ stateVersion }) => stateVersion === expected),
+    );
+  }
+
+  /** Raises the state version to the latest one. All members must run the current release. */
+  async finishUpgrade(): Promise<void> {
+    await this.untilStateVersion(stateVersions.maximum);
+  }
+
+  async untilDigestsAgree(): Promise<void> {
+    await this.untilStatus(
+      'the digests are equal',
+      (all) => new Set(all.map(({ digest }) => digest)).size === 1,
     );
   }
 

@@ -1,7 +1,6 @@
 import { expect } from 'chai';
 import { LeaseService } from '../../../gen/etcdserverpb/rpc.js';
 import { valueLimitBytes } from '../../../src/state/limits.js';
-import { stateVersionOf } from '../../../src/state/versions.js';
 import { parseAddress } from '../../../src/rpc/address.js';
 import { openChannel, unaryCall } from '../../../src/rpc/channel.js';
 import { EtcdClient, put, range, remove } from '../../api/etcd/etcd-client.js';
@@ -15,12 +14,14 @@ export interface Contents {
   /** From state version 4 on: all keys below `history/` as of an earlier revision. */
   past?: { readonly revision: number; readonly values: Record<string, string> };
   /** From state version 4 on. */
-  lease?: { readonly id: number; readonly keys: readonly string[] };
+  lease?: { readonly id: number; readonly keys: string[] };
 }
 
-/** Keys with this prefix change during a comparison, and are checked by their writers. */
+/** Keys with this prefix change during a comparison. Their writers check them, and add them to the contents at the end. */
 export const loadPrefix = 'load/';
 export const limits = { timeoutMs: hangLimitMs };
+
+const leaseSeconds = 86_400n;
 
 /** A value that no other key has, and that compresses well in a fixture. */
 export const valueFor = (name: string, length: number): string => ''.padEnd(length, `${name};`);
@@ -74,7 +75,7 @@ export async function writeVersions(endpoint: string, contents: Contents): Promi
   }
   contents.lease = { id: 4242, keys: ['leased/1', 'leased/2'] };
   const lease = BigInt(contents.lease.id);
-  await client.leaseGrant({ ID: lease, TTL: 86_400n });
+  await client.leaseGrant({ ID: lease, TTL: leaseSeconds });
   for (const key of contents.lease.keys) await client.put(put(key, (contents.values[key] = key), { lease }));
   client.close();
 }
@@ -82,11 +83,12 @@ export async function writeVersions(endpoint: string, contents: Contents): Promi
 /** Compares without printing values, which can have a MiB. */
 function expectValues(found: Record<string, string>, expected: Record<string, string>, where: string): void {
   const keys = new Set([...Object.keys(found), ...Object.keys(expected)]);
-  const different = [...keys].filter((key) => found[key] !== expected[key] && !key.startsWith(loadPrefix));
+  const isChanging = (key: string) => key.startsWith(loadPrefix) && !(key in expected);
+  const different = [...keys].filter((key) => found[key] !== expected[key] && !isChanging(key));
   expect(different.slice(0, 10), `${different.length} keys differ ${where}`).to.deep.equal([]);
 }
 
-async function expectVersions(endpoint: string, { values, past, lease }: Contents): Promise<void> {
+export async function expectVersions(endpoint: string, { values, past, lease }: Contents): Promise<void> {
   const client = new EtcdClient(endpoint);
   const list = async (...request: Parameters<typeof range>) => (await client.range(range(...request))).kvs;
   const valuesOf = (kvs: Awaited<ReturnType<typeof list>>) =>
@@ -95,7 +97,15 @@ async function expectVersions(endpoint: string, { values, past, lease }: Content
     const all = await list('\0', '\0');
     expectValues(valuesOf(all), values, `at ${endpoint}`);
     const leased = all.filter((kv) => kv.lease !== 0n).map((kv) => [kv.key.toString(), Number(kv.lease)]);
-    expect(leased).to.deep.equal(lease?.keys.map((key) => [key, lease.id]) ?? []);
+    expect(leased).to.deep.equal(lease?.keys.toSorted().map((key) => [key, lease.id]) ?? []);
+    const { leases } = await client.leaseLeases({});
+    expect(leases.map(({ ID }) => Number(ID))).to.deep.equal(lease === undefined ? [] : [lease.id]);
+    for (const { ID } of leases) {
+      const { TTL, grantedTTL } = await client.leaseTimeToLive({ ID, keys: false });
+      expect(grantedTTL).to.equal(leaseSeconds);
+      // A fixture is much older than an hour, and the time without a cluster must not count.
+      expect(Number(grantedTTL - TTL)).to.be.within(0, 3600);
+    }
     if (past === undefined) return;
     const earlier = await list('history/', 'history0', { revision: BigInt(past.revision) });
     expectValues(valuesOf(earlier), past.values, `at ${endpoint} in revision ${past.revision}`);
@@ -106,7 +116,7 @@ async function expectVersions(endpoint: string, { values, past, lease }: Content
 
 /** Compares every key: at each replica if the cluster has the etcd API, and otherwise through a clerk of `software`. */
 export async function expectContents(cluster: MixedCluster, software: Software, contents: Contents) {
-  if (stateVersionOf(await cluster.stateVersion()).hasVersionedStore) {
+  if ((await cluster.stateVersion()) > 1) {
     for (const endpoint of cluster.endpoints) await cluster.watching(expectVersions(endpoint, contents));
     return;
   }
@@ -128,4 +138,10 @@ export async function revokeLease(endpoint: string, contents: Contents): Promise
   channel.close();
   for (const key of lease.keys) Reflect.deleteProperty(values, key);
   delete contents.lease;
+}
+
+export async function revisionAt(endpoint: string): Promise<number> {
+  const client = new EtcdClient(endpoint);
+  const { header } = await client.range(range('any')).finally(() => client.close());
+  return Number(header?.revision);
 }

@@ -7,20 +7,20 @@ import { current } from './software.js';
 import { stoppedFile } from './stopped-file.js';
 
 describe('the state files of a cluster from before state version 12', () => {
-  it('stay as they are while the version is held, and then convert although the replicas are killed', async () => {
+  it('convert although the replicas are killed', async () => {
     const directory = await temporaryDirectory();
-    const { cluster, contents } = await readClusterFixture('format-11', 'omnipaxos', directory.path);
+    const { cluster, contents } = await readClusterFixture('release-2d765efa', 'omnipaxos', directory.path);
     /** Small commits make the conversion last. */
-    async function run(memory: string, ms: number, ...flags: string[]) {
-      await cluster.start(current, cluster.ids, '--state-memory-bytes', memory, ...flags);
-      if (flags.length === 0) await cluster.untilUpgraded();
+    async function run(memory: string, ms: number) {
+      await cluster.start(current, cluster.ids, '--state-memory-bytes', memory);
+      await cluster.finishUpgrade();
       await sleep(ms);
       await expectContents(cluster, current, contents);
       await cluster.stop('SIGKILL');
       return stoppedFile(cluster.dataOf(1));
     }
     try {
-      expect(await run('16KiB', 1000, '--hold-state-version')).to.include({ converted: undefined });
+      expect(await stoppedFile(cluster.dataOf(1))).to.include({ converted: undefined });
       let file = await run('16KiB', 1500);
       for (let round = 0; round < 10 && !file.converted; round += 1) file = await run('16KiB', 1500);
       expect(file.converted).to.be.within(1, file.keyCount - 1);
@@ -37,7 +37,7 @@ describe('the state files of a cluster from before state version 12', () => {
 describe('the state files of a cluster that was killed during a deferred deletion', () => {
   it('show none of the keys, and receive the other tombstones although the replicas are killed again', async () => {
     const directory = await temporaryDirectory();
-    const { cluster, contents } = await readClusterFixture('format-13', 'omnipaxos', directory.path);
+    const { cluster, contents } = await readClusterFixture('release-960a6d5d', 'omnipaxos', directory.path);
     try {
       const deletions = [(await stoppedFile(cluster.dataOf(1))).deletions];
       // The first run has small commits, so it cannot finish.

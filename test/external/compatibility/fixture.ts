@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url';
 import { gunzipSync, gzipSync } from 'node:zlib';
 import { RawClient } from '../../support/raw-client.js';
 
-/** Holds one folder for each generation of the formats on disk and on the wire. */
+/** Has one folder for each release, and one for the current formats. */
 export const fixturesDirectory = fileURLToPath(new URL('../../../../test/fixtures', import.meta.url));
 
 export const votingEngines = ['paxos', 'omnipaxos'] as const;
@@ -15,7 +15,7 @@ export const members = [{ id: 1, address: '127.0.0.1:7101' }];
 export const recordedWrite = { key: 'log', value: 'second;' };
 export const expectedValues = { greeting: 'grüß dich', log: 'first;second;' };
 
-/** From format 6 on, the log has this write, which is longer than a segment. */
+/** From state version 6 on, the log has this write, which is longer than a segment. */
 export const longEntry = { key: 'long', value: 'abcdefg'.repeat(20_000) };
 
 /** Writes the values above and returns the session that wrote them. */

@@ -2,7 +2,6 @@ import { expect } from 'chai';
 import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { valueLimitBytes } from '../../../src/state/limits.js';
-import { stateVersionOf } from '../../../src/state/versions.js';
 import type { ReachableStatus } from '../../../src/status/report.js';
 import { runCommandLine } from '../../cli/fake-terminal.js';
 import { rejection } from '../../support/rejection.js';
@@ -18,14 +17,19 @@ import {
   writeVersions,
   type Contents,
 } from './contents.js';
-import { current, type AnyClerk, type Software } from './software.js';
+import type { Release } from './releases.js';
+import { builtSoftware, current, type AnyClerk, type Software } from './software.js';
 
 /** Stages in the life of a cluster, each of which any release can run. */
 
 /** Replicas compare their states, and so can truncate their logs, after 64 slots with 4 MiB. */
 const filler = 'f'.repeat(100_000);
 
-async function withClerk(cluster: MixedCluster, software: Software, use: (clerk: AnyClerk) => Promise<void>) {
+export async function withClerk(
+  cluster: MixedCluster,
+  software: Software,
+  use: (clerk: AnyClerk) => Promise<void>,
+) {
   const clerk = await software.clerk(cluster.endpoints);
   try {
     await cluster.watching(use(clerk));
@@ -38,7 +42,7 @@ async function withClerk(cluster: MixedCluster, software: Software, use: (clerk:
  * Fills the log until the condition holds for all running replicas. The writes are appends to a full value, which the store refuses:
  * others would grow the history as fast as the log, and replicas put off a snapshot for as long as that lasts.
  */
-function writeUntil(
+export function writeUntil(
   cluster: MixedCluster,
   software: Software,
   contents: Contents,
@@ -58,7 +62,7 @@ function writeUntil(
   });
 }
 
-async function lastApplied(cluster: MixedCluster): Promise<number> {
+export async function lastApplied(cluster: MixedCluster): Promise<number> {
   const all = await cluster.untilStatus('the replicas respond', () => true);
   return Math.max(...all.map(({ applied }) => applied ?? -1));
 }
@@ -69,28 +73,44 @@ export async function writeSnapshots(cluster: MixedCluster, software: Software, 
   await writeUntil(cluster, software, contents, ({ storage }) => (storage?.snapshotThrough ?? -1) >= slot);
 }
 
+/** Runs a cluster on a release, after a kill of all members. It writes keys and, where it can, a history and a lease. */
+export async function runOn(cluster: MixedCluster, release: Release, contents: Contents): Promise<Software> {
+  const software = await builtSoftware(release);
+  await cluster.stop('SIGKILL');
+  await cluster.start(software);
+  await cluster.untilStateVersion(release.stateVersion);
+  await withClerk(cluster, software, async (clerk) => {
+    await putAll(clerk, contents, numberedEntries(release.name, 20, 100));
+    await clerk.append('releases', `${release.name},`, limits);
+    contents.values['releases'] = `${contents.values['releases'] ?? ''}${release.name},`;
+  });
+  if (release.stateVersion > 1 && contents.lease === undefined)
+    await writeVersions(cluster.endpointOf(1), contents);
+  return software;
+}
+
 /** Starts a new cluster, and leaves it running with snapshots, a log after them, and all kinds of state that `software` has. */
 export async function createCluster(cluster: MixedCluster, software: Software): Promise<Contents> {
   const contents: Contents = { values: {} };
   await cluster.start(software);
   const stateVersion = await cluster.stateVersion();
   await withClerk(cluster, software, (clerk) => writeTexts(clerk, contents));
-  if (stateVersionOf(stateVersion).hasVersionedStore) await writeVersions(cluster.endpointOf(1), contents);
+  if (stateVersion > 1) await writeVersions(cluster.endpointOf(1), contents);
   // The digests cover the counters, so a release that counted differently could not open the files.
-  if (stateVersionOf(stateVersion).hasQuotas)
+  if (stateVersion >= 15)
     await software.run(
       'quota',
       'set',
       'key/',
       '--bytes',
       '1GiB',
-      ...(stateVersionOf(stateVersion).hasQuotaHeadroom ? ['--headroom', '1MiB'] : []),
+      ...(stateVersion >= 16 ? ['--headroom', '1MiB'] : []),
       '--timeout',
       '2m',
       '--endpoints',
       cluster.endpointOf(1),
     );
-  if (stateVersionOf(stateVersion).hasMembership) {
+  if (stateVersion > 1) {
     await cluster.start(software, [4]);
     await software.run('member', 'replace', '3', '--timeout', '2m', '--endpoints', cluster.endpointOf(1));
     await cluster.stop('SIGKILL', [3]);
@@ -111,7 +131,6 @@ export async function catchUpBySnapshot(
   id: number,
   software: Software,
   contents: Contents,
-  ...flags: string[]
 ): Promise<void> {
   await cluster.stop('SIGKILL', [id]);
   const slot = (await lastApplied(cluster)) + 64;
@@ -120,9 +139,9 @@ export async function catchUpBySnapshot(
   for (const directory of cluster.ids.map((peer) => cluster.dataOf(peer)))
     for (const name of await readdir(directory))
       if (name.startsWith('backlog-')) await rm(join(directory, name), { force: true });
-  await cluster.start(software, [id], ...flags);
+  await cluster.start(software, [id]);
   await cluster.until('a snapshot is installed', () =>
-    /a snapshot is installed|snapshot-installed/.test(cluster.processOf(id).stderr),
+    cluster.processOf(id).stderr.includes('snapshot-installed'),
   );
 }
 
@@ -161,7 +180,7 @@ export async function goOnLiving(cluster: MixedCluster, contents: Contents): Pro
 }
 
 export async function catchUpAndRestart(cluster: MixedCluster, contents: Contents): Promise<void> {
-  await cluster.untilUpgraded();
+  await cluster.finishUpgrade();
   await expectContents(cluster, current, contents);
 
   // Half of the old keys are superseded, so that a snapshot has old versions in both of its sections.
@@ -173,10 +192,7 @@ export async function catchUpAndRestart(cluster: MixedCluster, contents: Content
   await cluster.stop('SIGKILL');
   await cluster.start(current);
   await expectContents(cluster, current, contents);
-  await cluster.untilStatus(
-    'the digests are equal',
-    (all) => new Set(all.map(({ digest }) => digest)).size === 1,
-  );
+  await cluster.untilDigestsAgree();
 }
 
 export async function saveAndRestore(cluster: MixedCluster, contents: Contents): Promise<void> {

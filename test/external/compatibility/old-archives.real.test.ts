@@ -22,7 +22,7 @@ describe('an archive of format 1, whose replica was killed once', () => {
       const directory = await temporaryDirectory();
       try {
         const archive = join(directory.path, 'archive');
-        await unpack(join(fixturesDirectory, 'archive-1'), archive);
+        await unpack(join(fixturesDirectory, 'release-960a6d5d/archive'), archive);
         const restored = await restore(directory.path, archive, ...target);
         await restored.use(async (client, address) => {
           const { kvs } = await client.range(range('\0', '\0'));

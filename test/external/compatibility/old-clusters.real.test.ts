@@ -3,16 +3,15 @@ import { temporaryDirectory } from '../../system/processes/temporary-directory.j
 import { isExhaustive, seed } from '../../support/run-settings.js';
 import { readClusterFixture } from './cluster-fixture.js';
 import { votingEngines } from './fixture.js';
-import { allFormats, releasedFormats } from './formats.js';
 import { catchUpAndRestart, expectRestorable, saveAndRestore } from './life.js';
+import { folderOf, generations, releases } from './releases.js';
 import { current } from './software.js';
 
-/** The short form of `make compat`, which needs no git history. */
 describe('a killed cluster with a state of many chunks', () => {
-  const formats = isExhaustive ? allFormats : releasedFormats;
+  const formats = isExhaustive ? generations.map(({ folder }) => folder) : releases.map(folderOf);
   for (const [index, format] of formats.entries()) {
-    // old-formats opens each format with both engines, and `make compat` takes both through these steps.
-    const engines = votingEngines.filter((_, at) => at === (seed + index) % 2);
+    // old-formats opens the files of each release with both engines.
+    const engines = votingEngines.filter((_, at) => isExhaustive || at === (seed + index) % 2);
     for (const engine of engines) {
       it(`opens whole and stays usable, and so does its backup: ${format}, ${engine}`, async () => {
         const directory = await temporaryDirectory();

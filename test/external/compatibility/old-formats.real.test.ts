@@ -30,8 +30,8 @@ import {
   unpack,
   votingEngines,
 } from './fixture.js';
-import { formatsOfRun } from './formats.js';
 import { laterEntry, learnerUrls } from './member-fixture.js';
+import { generations } from './releases.js';
 
 describe('compatibility with earlier versions', () => {
   let directory: TemporaryDirectory;
@@ -74,7 +74,7 @@ describe('compatibility with earlier versions', () => {
     client.close();
   };
 
-  for (const generation of formatsOfRun) {
+  for (const { folder: generation, stateVersion } of generations) {
     const fixture = join(fixturesDirectory, generation);
 
     for (const engine of votingEngines) {
@@ -84,9 +84,8 @@ describe('compatibility with earlier versions', () => {
         await withReplica({ engine, dataDirectory }, async (address) => {
           await sendRecordedWriteAgain(address, join(fixture, `${engine}.json`));
           await expectValues(address);
-          if (Number(generation.slice('format-'.length)) >= 6)
-            await expectValues(address, { [longEntry.key]: longEntry.value });
-          if (Number(generation.slice('format-'.length)) < 7) return;
+          if (stateVersion >= 6) await expectValues(address, { [longEntry.key]: longEntry.value });
+          if (stateVersion < 7) return;
           await callAt(address)(AuthService.authEnable, {});
           const asRoot = await loggedIn(address, 'root');
           expect((await asRoot(AuthService.userList, {})).users).to.deep.equal(['late', 'root', 'shop']);
@@ -99,7 +98,7 @@ describe('compatibility with earlier versions', () => {
         const dataDirectory = join(directory.path, 'data');
         await unpack(join(fixture, engine), dataDirectory);
         const trail = { directory: join(directory.path, 'trail') };
-        const namesAuthors = Number(generation.slice('format-'.length)) >= 17;
+        const namesAuthors = stateVersion >= 17;
         await withReplica({ engine, dataDirectory, trail }, async (address) => {
           const { changes } = await history(longEntry.key, '--endpoints', address);
           expect(changes.flatMap(({ by }) => by?.address ?? [])).to.deep.equal(namesAuthors ? ['local'] : []);

@@ -6,11 +6,11 @@ import { etcdAt } from '../../api/shards/three-groups.js';
 import { temporaryDirectory } from '../../system/processes/temporary-directory.js';
 import { Groups } from '../../support/groups.js';
 import { fixturesDirectory, unpack } from './fixture.js';
-import { formatsOfRun } from './formats.js';
+import { generations } from './releases.js';
 import { fixtureGroups, writeOnce } from './shards-fixture.js';
 
 describe('groups of an earlier version', () => {
-  for (const generation of formatsOfRun.flatMap((name) => [`${name}/shards`, `${name}/leased-shards`])) {
+  for (const generation of generations.map(({ folder }) => `${folder}/leased-shards`)) {
     const fixture = join(fixturesDirectory, generation);
     if (!existsSync(fixture)) continue;
     for (const path of [`${fixture}.synod`, `${fixture}.etcd`].filter((name) => existsSync(name)))
@@ -33,11 +33,9 @@ describe('groups of an earlier version', () => {
           const expected: unknown = JSON.parse(readFileSync(`${fixture}.json`, 'utf8'));
           expect(await groups.join(2)).to.deep.equal([2]);
           await groups.settled();
-          if (generation.includes('leased')) {
-            await groups.expectKeyCounts([2, 5]);
-            const client = etcdAt(groups)(2);
-            await client.leaseRevoke((await client.leaseLeases({})).leases[0]!);
-          }
+          await groups.expectKeyCounts([2, 5]);
+          const client = etcdAt(groups)(2);
+          await client.leaseRevoke((await client.leaseLeases({})).leases[0]!);
           await groups.expectKeyCounts([1, 3]);
           expect(await writeOnce(groups)).to.deep.equal(expected);
           await groups.move('', 1);

@@ -2,6 +2,8 @@ import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { Clerk } from '../../../src/index.js';
 import { TestProcess } from '../../support/process.js';
+import type { Release } from './releases.js';
+import { builtRelease } from './releases/release.js';
 
 /** The calls that the clerks of all releases have. */
 export type AnyClerk = Pick<Clerk, 'get' | 'put' | 'append' | 'putHash' | 'close'>;
@@ -32,3 +34,6 @@ export class Software {
 }
 
 export const current = new Software(resolve('.'));
+
+export const builtSoftware = async ({ commit }: Release): Promise<Software> =>
+  new Software(await builtRelease(commit));

@@ -1,5 +1,6 @@
 // Describes a built release for surface.test.ts. Run it once for each release, and commit its files:
 //   node build/test/external/compatibility/surface-write.js COMMIT DIRECTORY
+import { copyFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describeSurface, releasesFolder, writeSurface } from './surface.js';
 
@@ -9,3 +10,5 @@ if (commit === undefined || directory === undefined) {
   process.exit(64);
 }
 await writeSurface(await describeSurface(directory), join(releasesFolder, commit));
+// `make lint` compares proto/ with this file.
+await copyFile(join(directory, 'build/descriptors.binpb'), join(releasesFolder, commit, 'descriptors.binpb'));

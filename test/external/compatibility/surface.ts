@@ -7,8 +7,8 @@ import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { describeDeclarations, type Declarations, type Shape } from './surface-declarations.js';
 
-/** Has a folder for each release, named by its commit. */
-export const releasesFolder = 'test/fixtures/releases';
+/** Has a folder for each release whose programs must work, named by its commit. */
+export const releasesFolder = 'test/fixtures/api';
 
 /** Parts of a surface that are lists of facts. A later version keeps them if it has each fact. */
 export const factLists = ['flags', 'exports', 'protos'] as const;
@@ -115,20 +115,12 @@ export async function writeSurface(surface: Surface, folder: string): Promise<vo
   );
 }
 
-/** The first releases declared the export `version` with its value as its type. Later ones keep the export, but cannot keep the value. */
-const withAnyVersion = ([name, shape]: [string, Shape]): [string, Shape] => [
-  name,
-  shape['version'] === '"0.1.0"' ? { ...shape, version: 'string' } : shape,
-];
-
 export async function readSurface(folder: string): Promise<Surface> {
   const read = async (file: string) => (await readFile(join(folder, file), 'utf8')).trimEnd().split('\n');
   return {
     flags: await read('flags.txt'),
     exports: await read('exports.txt'),
     protos: await read('protos.txt'),
-    declarations: new Map(
-      (await read(declarationsFile)).map((line) => withAnyVersion(JSON.parse(line) as [string, Shape])),
-    ),
+    declarations: new Map((await read(declarationsFile)).map((line) => JSON.parse(line) as [string, Shape])),
   };
 }

@@ -41,8 +41,8 @@ describe('a replica whose disk fills', () => {
   }
 
   for (const [name, format] of variantsOfRun([
-    ['the conversion of its state file', 'format-11'],
-    ['a deferred deletion', 'format-13'],
+    ['the conversion of its state file', 'release-2d765efa'],
+    ['a deferred deletion', 'release-960a6d5d'],
   ] as const)) {
     it(`during ${name} loses nothing, and completes it after a restart`, async () => {
       const path = mkdtempSync(join(tmpdir(), 'synod-tmpfs-'));
@@ -54,7 +54,7 @@ describe('a replica whose disk fills', () => {
       };
       try {
         await cluster.start(current, cluster.ids, '--state-memory-bytes', '16KiB');
-        await cluster.untilUpgraded();
+        await cluster.finishUpgrade();
         disk.fill(0);
         const client = new EtcdClient(cluster.endpointOf(2));
         let count = 0;

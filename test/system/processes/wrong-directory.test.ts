@@ -8,7 +8,7 @@ import { killCommands, RunningCommand } from './command.js';
 import { temporaryDirectory, type TemporaryDirectory } from './temporary-directory.js';
 
 const fixture = (name: string): string =>
-  fileURLToPath(new URL(`../../../../test/fixtures/format-17/${name}`, import.meta.url));
+  fileURLToPath(new URL(`../../../../test/fixtures/release-0.7.0/${name}`, import.meta.url));
 
 describe('the first start on a directory that has data elsewhere', () => {
   let directory: TemporaryDirectory;

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
-import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { valueLimitBytes } from '../../../../src/state/limits.js';
+import { archivedThrough, restore } from '../../../backup/archive/archived-cluster.js';
 import {
   temporaryDirectory,
   type TemporaryDirectory,
@@ -10,11 +10,19 @@ import { freePorts } from '../../../support/free-ports.js';
 import { hangLimitMs } from '../../../support/run-settings.js';
 import { until } from '../../../support/until.js';
 import { MixedCluster } from '../cluster.js';
-import { expectContents, limits, numberedEntries, putAll, type Contents } from '../contents.js';
-import { votingEngines } from '../fixture.js';
-import { createCluster, expectRestorable, goOnLiving } from '../life.js';
-import { current, Software } from '../software.js';
-import { builtRelease, releases } from './release.js';
+import {
+  expectContents,
+  expectVersions,
+  limits,
+  numberedEntries,
+  putAll,
+  revisionAt,
+  type Contents,
+} from '../contents.js';
+import { goOnLiving, runOn } from '../life.js';
+import { releases } from '../releases.js';
+import { builtSoftware, current, Software } from '../software.js';
+import { builtRelease } from './release.js';
 
 describe('the data of a release', () => {
   let directory: TemporaryDirectory;
@@ -25,38 +33,30 @@ describe('the data of a release', () => {
     await directory.remove();
   });
 
-  for (const commit of releases) {
-    for (const engine of votingEngines) {
-      for (const [signal, how] of [
-        ['SIGTERM', 'stopped'],
-        ['SIGKILL', 'killed'],
-      ] as const) {
-        it(`opens whole and stays usable: ${commit}, ${engine}, ${how}`, async () => {
-          const release = new Software(await builtRelease(commit));
-          cluster = await MixedCluster.at(directory.path, engine);
-          const contents = await createCluster(cluster, release);
-          const backup = join(directory.path, 'release.synod');
-          await release.run(
-            'snapshot',
-            'save',
-            backup,
-            '--timeout',
-            '2m',
-            '--endpoints',
-            cluster.endpoints.join(),
-          );
-          await cluster.stop(signal);
-          const files = await readdir(cluster.dataOf(1));
-          expect(files.filter((name) => name.endsWith('.segment'))).to.have.length.above(1);
+  for (const release of releases) {
+    const hasArchive = release.stateVersion >= 14;
+    it(`is restored from its backup${hasArchive ? ', and from its archive' : ''}: ${release.name}`, async () => {
+      const contents: Contents = { values: {} };
+      const archive = join(directory.path, 'archive');
+      const backup = join(directory.path, 'backup');
+      cluster = await MixedCluster.at(directory.path, 'omnipaxos', []);
+      if (hasArchive) cluster.ownFlags.set(1, ['--backup-dir', archive, '--backup-archive']);
+      const old = await runOn(cluster, release, contents);
+      const endpoint = cluster.endpointOf(1);
+      await old.run('snapshot', 'save', backup, '--timeout', '2m', '--endpoints', endpoint);
+      const fromBackup = await restore(directory.path, backup, '--bump-revision', '0');
+      await fromBackup.use((_, address) => expectVersions(address, contents));
+      if (!hasArchive) return;
 
-          await expectRestorable(backup, engine, join(directory.path, 'from the release'), contents);
-          await cluster.start(current);
-          await goOnLiving(cluster, contents);
-        });
-      }
-    }
+      const revision = await revisionAt(endpoint);
+      await archivedThrough(archive, revision);
+      await cluster.stop('SIGKILL');
+      const fromArchive = await restore(directory.path, archive, '--at-revision', `${revision}`);
+      delete contents.past;
+      await fromArchive.use((_, address) => expectVersions(address, contents));
+    });
 
-    it(`opens in synod dev: ${commit}`, async () => {
+    it(`opens in synod dev: ${release.name}`, async () => {
       const [port] = await freePorts(3);
       const contents: Contents = { values: {} };
       const inDev = async (software: Software, prefix: string) => {
@@ -82,7 +82,7 @@ describe('the data of a release', () => {
           await dev.stop('SIGTERM');
         }
       };
-      await inDev(new Software(await builtRelease(commit)), 'release');
+      await inDev(await builtSoftware(release), 'release');
       await inDev(current, 'current');
       await inDev(current, 'restarted');
     });
@@ -100,7 +100,7 @@ describe('the data of a release', () => {
     await started.stop('SIGTERM');
 
     await started.start(second);
-    await started.untilUpgraded(5);
+    await started.untilStateVersion(5);
     const processes = started.ids.map((id) => started.processOf(id));
     const writer = await second.clerk(started.endpoints);
     const large = numberedEntries('load', 40, valueLimitBytes);

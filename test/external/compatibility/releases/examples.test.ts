@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { freePorts } from '../../../support/free-ports.js';
 import { startLocalCluster, type LocalCluster } from '../../../support/local-cluster.js';
 import { TestProcess } from '../../../support/process.js';
-import { hangLimitMs } from '../../../support/run-settings.js';
-import { builtRelease, releases } from './release.js';
+import { lastRelease } from '../releases.js';
+import { builtRelease } from './release.js';
 
 interface Example {
   /** Whether it starts servers from a first port, or calls the endpoints of a running cluster. */
@@ -24,10 +24,6 @@ const examples: Readonly<Record<string, Example>> = {
   'generated-client.mjs': { takes: 'endpoints', prints: /^hello, world\n$/ },
   'leader-job.mjs': { takes: 'endpoints', names: ['one'], prints: /^one completed run 1\n/ },
   'service-registry.mjs': { takes: 'endpoints', names: ['one', 'url'], prints: /instances: url\n/ },
-  'not-generated.mjs': {
-    takes: 'endpoints',
-    prints: /^from: a client that was not generated true\nreplica 1, engine \w+, applied through slot \d+\n$/,
-  },
   'paxos-library.mjs': {
     takes: 'port',
     prints: /^peer 1(: slot 0 is decided: proposed by [123]\n)peer 2\1peer 3\1$/,
@@ -36,8 +32,8 @@ const examples: Readonly<Record<string, Example>> = {
 };
 
 /** Node.js resolves `synod` to the package that contains a file, so the copy uses this version. */
-async function copyOf(release: string, source: string, name: string): Promise<string> {
-  const folder = join('build/release-examples', release);
+async function copyOf(source: string, name: string): Promise<string> {
+  const folder = join('build/release-examples', lastRelease.name);
   await mkdir(folder, { recursive: true });
   // An example can also import a generated stub from ../build.
   await rm('build/release-examples/build', { force: true });
@@ -54,37 +50,24 @@ async function expectOutput(file: string, { names, prints }: Example, words: rea
   expect(stdout, file).to.match(prints);
 }
 
-for (const release of releases) {
-  describe(`the examples of ${release}`, function () {
-    // The first use of a release builds it.
-    this.timeout(10 * hangLimitMs);
-    let cluster: LocalCluster;
-    beforeEach(async () => {
-      cluster = await startLocalCluster(3, { electionTimeoutMs: 1000 });
-    });
-    afterEach(() => cluster.close());
-
-    for (const isCopy of [true, false])
-      it(`run unchanged with these replicas, and the package of ${isCopy ? 'this version' : 'their release'}`, async () => {
-        const source = join(await builtRelease(release), 'examples');
-        const names = (await readdir(source)).filter((name) => name.endsWith('.mjs'));
-        expect(names).not.to.be.empty;
-        // Clients of the first release call the addresses in `peers`.
-        const endpoints =
-          release === releases[0]
-            ? cluster.replicas.map(({ peerAddress }) => peerAddress)
-            : cluster.endpoints;
-        for (const name of names) {
-          const example = examples[name];
-          if (example === undefined)
-            throw new Error(`add the arguments and the output of ${name} to this test`);
-          const words = example.takes === 'port' ? [String((await freePorts(3))[0])] : endpoints;
-          await expectOutput(
-            isCopy ? await copyOf(release, source, name) : join(source, name),
-            example,
-            words,
-          );
-        }
-      });
+describe(`the examples of ${lastRelease.name}`, () => {
+  let cluster: LocalCluster;
+  beforeEach(async () => {
+    cluster = await startLocalCluster(3, { electionTimeoutMs: 1000 });
   });
-}
+  afterEach(() => cluster.close());
+
+  for (const isCopy of [true, false])
+    it(`run unchanged with these replicas, and the package of ${isCopy ? 'this version' : 'their release'}`, async () => {
+      const source = join(await builtRelease(lastRelease.commit), 'examples');
+      const names = (await readdir(source)).filter((name) => name.endsWith('.mjs'));
+      expect(names).not.to.be.empty;
+      for (const name of names) {
+        const example = examples[name];
+        if (example === undefined)
+          throw new Error(`add the arguments and the output of ${name} to this test`);
+        const words = example.takes === 'port' ? [String((await freePorts(3))[0])] : cluster.endpoints;
+        await expectOutput(isCopy ? await copyOf(source, name) : join(source, name), example, words);
+      }
+    });
+});

@@ -5,18 +5,16 @@ import { temporaryDirectory } from '../../../system/processes/temporary-director
 import { whileAppending } from '../../../support/appenders.js';
 import { runClient } from '../../../support/run-client.js';
 import { MixedCluster } from '../cluster.js';
-import { current, Software } from '../software.js';
-import { builtRelease, releases } from './release.js';
+import { lastRelease } from '../releases.js';
+import { builtSoftware, current } from '../software.js';
 
 const tenants = Array.from({ length: 24 }, (_, index) => `t/${10 + index}/`);
 const filler = 'x'.repeat(750_000);
 
 describe('a cluster of the last release with data, a lease and a watch', () => {
   it("is upgraded, gets two groups, is balanced and restarts group by group, and no call of that release's clerk fails", async () => {
-    const [directory, release] = [
-      await temporaryDirectory(),
-      new Software(await builtRelease(releases.at(-1)!)),
-    ];
+    const directory = await temporaryDirectory();
+    const release = await builtSoftware(lastRelease);
     const groups = await Promise.all(
       [1, 2, 3].map((group) =>
         MixedCluster.at(join(directory.path, `${group}`), 'omnipaxos', ['--election-timeout', '1s']),
@@ -60,7 +58,7 @@ describe('a cluster of the last release with data, a lease and a watch', () => {
       };
       const grow = async () => {
         await restart(root);
-        await root.untilUpgraded();
+        await root.finishUpgrade();
         await synod('shard allow t/ --depth 1');
         for (const group of groups.slice(1))
           await group.start(current).then(() => synod(`group add ${group.endpoints[0]!}`));

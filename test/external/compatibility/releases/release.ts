@@ -4,17 +4,6 @@ import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 
-/** The commits of all releases, oldest first. */
-export const releases = [
-  '489e8bd',
-  '6a70997',
-  '2d765efa',
-  '960a6d5d',
-  'ff29dc0f',
-  '20e85f71',
-  '2705bfdf',
-] as const;
-
 /** Builds a commit from the git history with its own Makefile, unless that was done before. Returns its directory. */
 export async function builtRelease(commit: string): Promise<string> {
   const directory = resolve('build/releases', commit);

@@ -1,0 +1,70 @@
+import { expect } from 'chai';
+import { temporaryDirectory } from '../../../system/processes/temporary-directory.js';
+import { MixedCluster } from '../cluster.js';
+import { expectContents, numberedEntries, putAll, revokeLease, type Contents } from '../contents.js';
+import { votingEngines } from '../fixture.js';
+import { runOn, withClerk } from '../life.js';
+import { lastRelease, releases } from '../releases.js';
+import { current, type Software } from '../software.js';
+import { stoppedLog } from '../stopped-log.js';
+import { whileCounting } from './counters.js';
+
+/** Starts the current release on one member among those of an earlier release, twice as a supervisor might. */
+async function expectRefusedStarts(cluster: MixedCluster, id: number): Promise<void> {
+  const before = await stoppedLog(cluster.dataOf(id));
+  for (let start = 0; start < 2; start += 1) {
+    const { exit, stderr } = await cluster.startUntilExit(current, id);
+    expect(exit, stderr).to.equal(78);
+    expect(stderr).to.include('Stop all members of all groups');
+  }
+  expect(await stoppedLog(cluster.dataOf(id)), 'the log').to.deep.equal(before);
+}
+
+/** A member that missed the upgrade must neither serve its old state nor disturb the others. */
+async function returnOnOldRelease(cluster: MixedCluster, id: number, old: Software, contents: Contents) {
+  const refused = cluster.launch(old, id);
+  try {
+    await cluster.until('the member is refused', () => refused.output.includes('cannot apply state version'));
+    await withClerk(cluster, current, (clerk) => putAll(clerk, contents, numberedEntries('beside', 20, 100)));
+  } finally {
+    await refused.stop();
+  }
+}
+
+describe('a release from which an upgrade cannot roll', () => {
+  for (const release of releases.filter((one) => one !== lastRelease))
+    for (const engine of votingEngines)
+      it(`survives the attempt, and is upgraded by a stop of all members: ${release.name}, ${engine}`, async () => {
+        const directory = await temporaryDirectory();
+        const cluster = await MixedCluster.at(directory.path, engine, []);
+        const contents: Contents = { values: {} };
+        try {
+          const old = await runOn(cluster, release, contents);
+          await whileCounting(cluster.endpoints, old, contents, async (untilAllAdvance) => {
+            await cluster.stop('SIGTERM', [3]);
+            await expectRefusedStarts(cluster, 3);
+            await untilAllAdvance();
+            await cluster.start(old, [3]);
+            // From here on, every write needs the vote of member 3.
+            await cluster.stop('SIGKILL', [2]);
+          });
+          expect(await cluster.stateVersion()).to.equal(release.stateVersion);
+
+          await cluster.stop('SIGTERM');
+          await cluster.start(current, [1, 3]);
+          await cluster.untilStateVersion(lastRelease.stateVersion);
+          await expectContents(cluster, current, contents);
+
+          await returnOnOldRelease(cluster, 2, old, contents);
+          await cluster.start(current, [2]);
+          await expectContents(cluster, current, contents);
+          await cluster.finishUpgrade();
+          await revokeLease(cluster.endpointOf(2), contents);
+          await expectContents(cluster, current, contents);
+          await cluster.untilDigestsAgree();
+        } finally {
+          await cluster.stop('SIGKILL');
+          await directory.remove();
+        }
+      });
+});
