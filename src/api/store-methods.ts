@@ -1,5 +1,5 @@
 import type { UpgradePhase } from '../replica/membership/closed-phase.js';
-import type { ServiceBackend, VotingBackend } from '../replica/service-backend.js';
+import type { AllGroups, ReadAllGroups, ServiceBackend, VotingBackend } from '../replica/service-backend.js';
 import type { AccessControl } from './access/access-control.js';
 import { importMethod } from './admin/import.js';
 import { BackupTurns } from './admin/backup-turns.js';
@@ -50,6 +50,8 @@ export interface StoreMethods {
   readonly watches: { readonly count: number } | undefined;
   /** Undefined without shards. */
   readonly feed?: { readonly heldMs: number };
+  /** Undefined without shards. */
+  readonly allGroups?: AllGroups;
 }
 
 /** The calls of these services belong to group 1. */
@@ -82,9 +84,10 @@ function votingMethods(
   const queries = router && new GroupQueries(router, (query, signal) => execute(query, signal));
   const groups = queries && new LinkedGroups(replica, queries);
   const tasks = taskRunner(replica, groups);
+  const readAll: ReadAllGroups | undefined = queries && ((signal) => readAllGroups(replica, queries, signal));
   const methods = [
     ...keyValueMethods(replica, tasks, operations),
-    ...adminMethods(replica, new BackupTurns(etcd.clock, memoryPlan)),
+    ...adminMethods(replica, new BackupTurns(etcd.clock, memoryPlan), readAll),
   ];
 
   const { clock, random } = etcd;
@@ -108,12 +111,10 @@ function votingMethods(
   };
   methods.push(importMethod(replica), ...etcdMethods(replica, services, etcd));
   methods.push(...quotaMethods(tasks, replica.group, queries));
-  if (!queries || !groups || !routedFeed) return { methods, peerMethods: [], watches };
+  if (!queries || !groups || !routedFeed || !readAll) return { methods, peerMethods: [], watches };
 
   const { local } = queries;
   const execute: ExecuteQuery = queryExecutor(replica, queries, services);
-  local.readAll = (signal) => readAllGroups(replica, queries, signal);
-  local.followChanges = followChanges(tasks, routedFeed, queries);
   const group = { replica, execute, local, hasAccessFile: access?.file !== undefined };
   methods.push(
     ...shardMethods(group, queries),
@@ -128,5 +129,6 @@ function votingMethods(
     peerMethods: [exchangeMethod(local, groupCalls(group, passedOn, access))],
     watches,
     feed: routedFeed,
+    allGroups: { readAll, followChanges: followChanges(tasks, routedFeed, queries) },
   };
 }

@@ -1,6 +1,7 @@
 import { saveAsEtcd, type EtcdOutput } from '../etcd-data/save.js';
 import { saveKeysAsEtcd } from '../etcd-data/save-keys.js';
 import type { Replica } from '../replica/replica.js';
+import type { AllGroups } from '../replica/service-backend.js';
 import { isDiskFull } from '../runtime/errors.js';
 import type { Logger } from '../runtime/logger.js';
 import { WritePace } from '../runtime/write-pace.js';
@@ -53,6 +54,7 @@ export class Backups {
     readonly options: Required<BackupOptions>,
     private readonly replica: ArchiverOptions['replica'] &
       Pick<Replica, 'keysToSave' | 'stateToSave' | 'serving' | 'stateFile'>,
+    private readonly allGroups: AllGroups | undefined,
     private readonly logger: Logger,
     private readonly host = realHost,
   ) {
@@ -71,6 +73,7 @@ export class Backups {
       ? new Archiver({
           host,
           replica,
+          followChanges: allGroups?.followChanges,
           logger,
           names: this.#names,
           health: this.#health,
@@ -266,7 +269,9 @@ export class Backups {
 
   async #write(output: EtcdOutput): Promise<{ readonly bytes: number; readonly revision: number }> {
     const { replica } = this;
-    const keys = replica.group.hasLanes ? await replica.keysToSave(output.signal) : undefined;
+    const keys = replica.group.hasLanes
+      ? await replica.keysToSave(output.signal, this.allGroups?.readAll)
+      : undefined;
     const state = keys?.rest() ?? (await replica.stateToSave(output.signal));
     const { clock } = this.host;
     // In the smallest steps, a large store would take hours.

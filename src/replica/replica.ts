@@ -22,7 +22,7 @@ import { LifeCycle } from './life-cycle.js';
 import { requestLimitsOf } from './limits.js';
 import { recoverFoundation } from './opening.js';
 import type { ReplicaOptions } from './replica-options.js';
-import type { BackendIdentity, Space } from './service-backend.js';
+import type { BackendIdentity, ReadAllGroups, Space } from './service-backend.js';
 import { backupChunks } from './shards/backup.js';
 import { readyToSave } from './snapshots/provider.js';
 import type { TransferChunk } from './snapshots/transfer.js';
@@ -199,15 +199,15 @@ export class Replica<Opened extends Engine = Engine> {
   }
 
   /** The state in chunks; includes every write that completed before this call. @throws LogError */
-  async *save(signal: CancelSignal): AsyncIterable<TransferChunk> {
-    const keys = await this.keysToSave(signal);
+  async *save(signal: CancelSignal, readAll: ReadAllGroups | undefined): AsyncIterable<TransferChunk> {
+    const keys = await this.keysToSave(signal, readAll);
     yield* keys ? backupChunks(keys, this.#parts.settings.clock) : this.snapshotProvider.chunks();
   }
 
   /** Returns undefined if the local state is that of the whole cluster. @throws LogError, CallError */
-  async keysToSave(signal: CancelSignal): Promise<SavedKeys | undefined> {
+  async keysToSave(signal: CancelSignal, readAll: ReadAllGroups | undefined): Promise<SavedKeys | undefined> {
     await readyToSave(this.engine.log, this.#state, signal);
-    return this.group.hasLanes ? this.group.readAll?.(signal) : undefined;
+    return this.group.hasLanes ? readAll?.(signal) : undefined;
   }
 
   async stateToSave(signal: CancelSignal): Promise<StateView> {

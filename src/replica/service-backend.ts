@@ -6,10 +6,13 @@ import type { RequestLimits } from '../state/limits.js';
 import type { LeaseId } from '../state/mvcc/version.js';
 import type { ClusterLimits } from '../state/quotas/quota.js';
 import type { ReadView } from '../state/reads/read-view.js';
+import type { SavedKeys } from '../state/snapshot/saved-keys.js';
 import type { StateView } from '../state/snapshot/writer.js';
 import type { Membership } from '../replicated-log/membership.js';
 import type { Trail } from '../trail/trail.js';
+import type { FollowChanges } from './change-follower.js';
 import type { Handover } from './engine/handover.js';
+import type { DiskHealth } from './health/disk-health.js';
 import type { UpgradePhase } from './membership/closed-phase.js';
 import type { HelloProtocol } from './membership/handshake.js';
 import type { MemberOperations } from './membership/operations.js';
@@ -37,6 +40,15 @@ export interface Space {
   readonly fullDisks: readonly number[];
 }
 
+/** Reads the keys of all groups at one revision. @throws CallError */
+export type ReadAllGroups = (signal: CancelSignal) => Promise<SavedKeys>;
+
+/** What backups need from the other groups. The API provides it, because it has the links to them. */
+export interface AllGroups {
+  readonly readAll: ReadAllGroups;
+  readonly followChanges: FollowChanges;
+}
+
 /** The part of a replica that the API uses, for every engine. */
 export interface ServiceBackend {
   /** The same replica with its further members; undefined for `primary-backup`. */
@@ -44,8 +56,12 @@ export interface ServiceBackend {
   readonly frontend: Frontend;
   readonly queue: RequestQueue;
   readonly memoryPlan: MemoryPlan;
-  /** The state in chunks; includes every write that completed before this call. @throws LogError */
-  save(signal: CancelSignal): AsyncIterable<TransferChunk>;
+  /**
+   * The state in chunks; includes every write that completed before this call.
+   * @param readAll undefined if the API offers no shards
+   * @throws LogError
+   */
+  save(signal: CancelSignal, readAll: ReadAllGroups | undefined): AsyncIterable<TransferChunk>;
   /** Cheap, unlike `status`. */
   readonly identity: BackendIdentity;
   /** The local state, which can be behind that of the cluster. */
@@ -85,6 +101,7 @@ export interface VotingBackend extends ServiceBackend {
   readonly trail: Trail | undefined;
   readonly phase: UpgradePhase;
   readonly group: LocalGroup;
+  readonly diskHealth: Pick<DiskHealth, 'isHanging' | 'waitMs'>;
   readonly loggedIn: Listeners<[Login]>;
   readonly handover: Pick<Handover, 'moveTo'>;
   readonly helloProtocol: Pick<HelloProtocol, 'lastHello' | 'exchanged'>;

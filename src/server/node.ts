@@ -1,7 +1,7 @@
 import type { Client } from '@grpc/grpc-js';
 import type { AccessControl } from '../api/access/access-control.js';
 import type { Health } from '../api/admin/health.js';
-import type { ServiceBackend } from '../replica/service-backend.js';
+import type { AllGroups, ServiceBackend } from '../replica/service-backend.js';
 import type { Address } from '../rpc/address.js';
 import { clientKeepAlive } from '../rpc/keep-alive.js';
 import { Server } from '../rpc/server.js';
@@ -30,6 +30,11 @@ export interface HostedReplica {
   readonly heartbeatIntervalMs: number;
   /** Called before peers can connect. The address is undefined if clients have no listener of their own. */
   readonly onClientsListening?: (address: Address | undefined) => void;
+}
+
+/** The addresses with their actual ports, and what the API offers to backups. */
+interface Served extends ListenAddresses {
+  readonly allGroups: AllGroups | undefined;
 }
 
 /**
@@ -86,13 +91,13 @@ export class Node {
   }
 
   /**
-   * Serves the replica to clients and peers, and returns the addresses with their actual ports.
+   * Serves the replica to clients and peers.
    * @throws ListenError, CredentialsError
    */
-  async serve(replica: HostedReplica): Promise<ListenAddresses> {
+  async serve(replica: HostedReplica): Promise<Served> {
     const { listeners, furtherListeners = [], relay, logger } = this.config;
     const ofClients = furtherListeners.some(({ use }) => use === 'http') ? 'grpc' : undefined;
-    const healths = await this.#addServices(replica.backend);
+    const { healths, allGroups } = await this.#addServices(replica.backend);
     // Peers record this incarnation as soon as they can connect, so their listener is last. A replica in memory that failed afterwards
     // could not start again.
     const clients =
@@ -117,7 +122,7 @@ export class Node {
       listeners.peers && (await this.peerServer.listen(listeners.peers, this.tls.peers, ofClients));
     if (listeners.shared !== undefined) this.#warnOfOpenPeerServices(replica.backend);
     this.#stopHealth = publishHealth(replica.backend, replica.heartbeatIntervalMs, healths, logger);
-    return listenAddresses({ clients, peers });
+    return { ...listenAddresses({ clients, peers }), allGroups };
   }
 
   /** Empty unless the replica applies other rules than its access file has. */
@@ -161,8 +166,10 @@ export class Node {
     }, authCheckMs).unref();
   }
 
-  /** Returns the health services that must report whether the replica is serving. */
-  async #addServices(backend: ServiceBackend): Promise<Health[]> {
+  /** `healths` are the health services that must report whether the replica is serving. */
+  async #addServices(
+    backend: ServiceBackend,
+  ): Promise<{ readonly healths: Health[]; readonly allGroups: AllGroups | undefined }> {
     const { config, clientServer, peerServer, monitoring, tls } = this;
     const access = (this.#access = this.accessFor(backend));
     const { listeners, dataDirectory, peerInterceptors } = config;
@@ -184,19 +191,27 @@ export class Node {
       restorable: () => monitoring.backups?.restorable,
       arePeerServicesOpen: () => this.#arePeerServicesOpen(backend),
     };
-    const health = await serveClientServices(clientServer, backend, config, monitoring, access, tls, page);
+    const { health, allGroups } = await serveClientServices(
+      clientServer,
+      backend,
+      config,
+      monitoring,
+      access,
+      tls,
+      page,
+    );
     const { services } = peerServer;
     const peerHealth = await serveHealthAndReflection(peerServer, undefined);
     for (const service of services) peerHealth.setStatus(service, 'SERVING');
     if (listeners.shared === 'peers') {
       peerServer.include(clientServer);
-      return [health, peerHealth];
+      return { healths: [health, peerHealth], allGroups };
     }
     peerHealth.setStatus('', 'SERVING');
     if (listeners.shared === 'clients') {
       for (const service of services) health.setStatus(service, 'SERVING');
       clientServer.include(peerServer);
     }
-    return [health];
+    return { healths: [health], allGroups };
   }
 }

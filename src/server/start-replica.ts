@@ -10,6 +10,7 @@ import { realRandom } from '../nodejs/random.js';
 import { RelayKeeper } from '../replica/relay-mode.js';
 import type { Replica } from '../replica/replica.js';
 import type { ReplicaSettings } from '../replica/replica-options.js';
+import type { AllGroups } from '../replica/service-backend.js';
 import { formatAddress } from '../rpc/address.js';
 import type { Logger } from '../runtime/logger.js';
 import { protectionGapsOf, requiresCertificates } from './access.js';
@@ -111,7 +112,7 @@ export async function runReplica(config: ReplicaConfig): Promise<VotingReplica> 
     await Promise.race([backingUp, sleep(backupsCloseLimitMs, undefined, { ref: false })]);
     backupThread?.close();
   };
-  const startDuties = (open: Replica): void => {
+  const startDuties = (open: Replica, allGroups: AllGroups | undefined): void => {
     new RelayKeeper({
       replica: open,
       relay: node.relay,
@@ -122,7 +123,7 @@ export async function runReplica(config: ReplicaConfig): Promise<VotingReplica> 
     }).start();
     if (config.backups !== undefined && backupThread !== undefined) {
       const host = hostBesideData(config.backups.directory, backupThread, dataPlace);
-      node.monitoring.backups = new Backups(config.backups, open, logger, host);
+      node.monitoring.backups = new Backups(config.backups, open, allGroups, logger, host);
     }
     backingUp = node.monitoring.backups?.run(closing.signal);
     reportMissingProtection(open, protectionGapsOf(config), logger);
@@ -160,12 +161,15 @@ export async function runReplica(config: ReplicaConfig): Promise<VotingReplica> 
       node.channels.open(peer),
     );
     replica = opened.replica;
-    node.monitoring.diskHealth = replica.diskHealth;
     const { registry } = replica;
     registry.membersChanged.add(() => node.channels.retain(registry.peers));
     opened.serveEngine(node.peerServer);
     servePeer(node.peerServer, replica);
-    const { listen: address, peerListen: peerAddress } = await node.serve({
+    const {
+      listen: address,
+      peerListen: peerAddress,
+      allGroups,
+    } = await node.serve({
       backend: replica,
       heartbeatIntervalMs: config.settings.helloIntervalMs,
       onClientsListening: (listening) => {
@@ -178,7 +182,7 @@ export async function runReplica(config: ReplicaConfig): Promise<VotingReplica> 
     await replica.listenForFormerPeers();
     if (cluster.kind === 'founder') void warnOfMissingFounders(replica, logger, closing.signal);
     moving = storage.files && moveWhenRaised(storage.files, replica, logger, closing.signal);
-    replica.phase.whenOpen(() => startDuties(opened.replica));
+    replica.phase.whenOpen(() => startDuties(opened.replica, allGroups));
     if (cluster.kind === 'joiner')
       void searchMembers(replica, { endpoints: cluster.endpoints, tls: node.tls.toPeerWith }, closing.signal);
     const advertised = registry.clientAddresses.get(registry.me);

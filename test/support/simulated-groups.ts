@@ -3,6 +3,7 @@ import type { ConnectToGroup } from '../../src/api/shards/links.js';
 import type { Stub } from '../../src/api/table.js';
 import type { EngineName } from '../../src/replica/engine/engine.js';
 import type { Replica } from '../../src/replica/replica.js';
+import type { AllGroups } from '../../src/replica/service-backend.js';
 import { isKeepalive } from '../../src/replicated-log/snapshot-chunks.js';
 import { CallError } from '../../src/rpc/call-error.js';
 import { Cancellation } from '../../src/runtime/cancellation.js';
@@ -21,6 +22,7 @@ export class SimulatedGroups {
   readonly root: VotingCluster;
   readonly #clusters: VotingCluster[] = [];
   readonly #operator: SimulatedProcess;
+  readonly #allGroups = new WeakMap<Replica, AllGroups | undefined>();
 
   /** @param earlierStateVersion of all clusters but the restored ones */
   constructor(
@@ -66,7 +68,8 @@ export class SimulatedGroups {
   save(cluster: VotingCluster): Promise<Uint8Array[]> {
     const collect = async () => {
       const chunks = [];
-      for await (const { chunk } of this.latest(cluster).save(new Cancellation()))
+      const replica = this.latest(cluster);
+      for await (const { chunk } of replica.save(new Cancellation(), this.#allGroups.get(replica)?.readAll))
         if (!isKeepalive(chunk)) chunks.push(chunk.content);
       return chunks;
     };
@@ -139,7 +142,7 @@ export class SimulatedGroups {
         namePrefix: `${name}-`,
         pieceBytes: 4000,
         connectFrom: (host, process) => this.#connectFrom(host, process),
-        onStarted: () => undefined,
+        onStarted: (replica, allGroups) => this.#allGroups.set(replica, allGroups),
       },
     };
   }

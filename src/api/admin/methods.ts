@@ -7,7 +7,7 @@ import { MembersServiceService as members } from '../../../gen/synod/members/v1/
 import { SnapshotServiceService as snapshots } from '../../../gen/synod/snapshot/v1/snapshot.js';
 import { joinAddressFromWire } from '../../replica/membership/join-wire.js';
 import { logCallError } from '../../replica/requests/call-errors.js';
-import type { ServiceBackend, VotingBackend } from '../../replica/service-backend.js';
+import type { ReadAllGroups, ServiceBackend, VotingBackend } from '../../replica/service-backend.js';
 import { replicaId, type ReplicaId } from '../../replicated-log/ids.js';
 import { chunkToWire } from '../../replicated-log/wire.js';
 import { CallError } from '../../rpc/call-error.js';
@@ -29,6 +29,7 @@ const checkedIds = (ids: readonly number[]): ReplicaId[] =>
 export function adminMethods(
   replica: Pick<ServiceBackend, 'save' | 'voting' | 'administration'>,
   backups?: BackupTurns,
+  readAll?: ReadAllGroups,
 ): Method[] {
   const operations = (): VotingBackend['memberOperations'] => {
     if (replica.voting !== undefined) return replica.voting.memberOperations;
@@ -45,7 +46,7 @@ export function adminMethods(
       { ...forAdmins, recheck: 'before-response' },
       async function* (_request, call) {
         note('download', call);
-        const chunks = replica.save(call.signal);
+        const chunks = replica.save(call.signal, readAll);
         for await (const { through, chunk } of backups?.run(chunks, call) ?? chunks) {
           // The chunks are no newer than this state.
           checkCopyAccess(call, replica.administration);

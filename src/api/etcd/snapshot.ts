@@ -36,7 +36,7 @@ export async function* etcdSnapshot(
 ): AsyncGenerator<SnapshotResponse> {
   const state = await latestState(replica, signal, clock);
   if (state.store.versions === undefined) {
-    yield* ownSnapshot(replica.save(signal));
+    yield* ownSnapshot(replica.save(signal, undefined));
     return;
   }
   if (state.administration.isImporting) throw closedToClients(state.administration);

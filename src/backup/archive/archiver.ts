@@ -4,7 +4,7 @@
  */
 
 import { ExternalSort } from '../../nodejs/external-sort.js';
-import type { ChangeFollower } from '../../replica/change-follower.js';
+import type { ChangeFollower, FollowChanges } from '../../replica/change-follower.js';
 import type { Replica } from '../../replica/replica.js';
 import type { Logger } from '../../runtime/logger.js';
 import { ampleMemory } from '../../runtime/memory-plan.js';
@@ -46,6 +46,7 @@ export interface ArchiverOptions {
   readonly names: FileNames;
   readonly health: BackupHealth;
   readonly replica: JournalSource & Pick<Replica, 'identity' | 'registry' | 'history' | 'frontend'>;
+  readonly followChanges: FollowChanges | undefined;
   readonly logger: Logger;
   readonly watch: BackupWatch;
   /** Whether this replica saves the backups of the cluster now. */
@@ -179,7 +180,7 @@ export class Archiver {
       run.isPaused = run.isFull || gap.signal.aborted;
       return run.isPaused ? undefined : run;
     };
-    const follower = await replica.group.followChanges?.(
+    const follower = await this.options.followChanges?.(
       continued?.through,
       {
         receive(events, through): boolean {

@@ -35,9 +35,7 @@ import { backupProblem, lastMoveNumber } from '../../state/shards/holdings.js';
 import { isVacant, rootGroup } from '../../state/shards/map.js';
 import { PieceReader, type NextPiece } from '../../state/shards/pieces.js';
 import { neededBytesOf, spareBytesOf } from '../../state/shards/room.js';
-import type { SavedKeys } from '../../state/snapshot/saved-keys.js';
 import { invalidArgument, logCallError } from '../requests/call-errors.js';
-import type { FollowChanges } from '../change-follower.js';
 import type { UpgradePhase } from '../membership/closed-phase.js';
 import { RequestSampler } from './request-sampler.js';
 import { Tasks } from './tasks.js';
@@ -106,10 +104,6 @@ export class LocalGroup {
   readonly sampler: RequestSampler;
   readonly tasks: Tasks;
   readonly clock: Clock;
-  /** Reads the keys of all groups. The API provides it, because it has the links to them. */
-  readAll: ((signal: CancelSignal) => Promise<SavedKeys>) | undefined;
-  /** The API provides it too. */
-  followChanges: FollowChanges | undefined;
   /** Set when another group reports that a later map lacks this one, which has no keys. Not stored: a replica asks again after its start. */
   isRemoved = false;
   #advancing: Promise<unknown> | undefined;

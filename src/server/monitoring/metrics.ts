@@ -23,7 +23,6 @@ import type { ReadView } from '../../state/reads/read-view.js';
 export interface MetricSources extends EtcdMetricSources {
   readonly feed?: { readonly heldMs: number } | undefined;
   readonly backups: Backups | undefined;
-  readonly diskHealth?: { readonly isHanging: boolean; readonly waitMs: number } | undefined;
   readonly tls: Pick<ReplicaTls, 'clients' | 'peers'>;
   /** Whether the scraper may learn the prefixes that have quotas. */
   readonly showsPrefixes: boolean;
@@ -230,7 +229,7 @@ const quotaMetrics = ({ limits }: Space, view: ReadView): Family[] => [
   gauge('synod_no_space_alarm', 'Whether the alarm NOSPACE rejects writes.', limits && hasAlarm(limits)),
 ];
 
-const diskMetrics = ({ storage }: ReplicaStatus, { times, disk, diskHealth }: MetricSources): Family[] => [
+const diskMetrics = ({ storage }: ReplicaStatus, { times, disk, replica }: MetricSources): Family[] => [
   histogram('synod_sync_seconds', 'Time to write and sync a log frame.', times.syncMs),
   gauge(
     'synod_sync_running_seconds',
@@ -252,12 +251,12 @@ const diskMetrics = ({ storage }: ReplicaStatus, { times, disk, diskHealth }: Me
   gauge(
     'synod_disk_hanging',
     'Whether an operation in the data directory hangs.',
-    diskHealth?.isHanging === true,
+    replica.voting?.diskHealth.isHanging === true,
   ),
   gauge(
     'synod_disk_wait_seconds',
     'Age of the oldest running operation in the data directory.',
-    (diskHealth?.waitMs ?? 0) / 1000,
+    (replica.voting?.diskHealth.waitMs ?? 0) / 1000,
   ),
   gauge('synod_disk_free_bytes', 'Available space for the data directory.', disk?.freeBytes),
   gauge('synod_disk_size_bytes', 'Size of the file system of the data directory.', disk?.sizeBytes),

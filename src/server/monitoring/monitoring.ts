@@ -39,7 +39,6 @@ export class Monitoring {
   readonly times = new LogTimes();
   readonly commits = new CommitTimes();
   backups: MetricSources['backups'];
-  diskHealth: MetricSources['diskHealth'];
   #tracing: Tracing | undefined;
   /** One request at a time: each would block a thread while the disk hangs. */
   #diskSpace: Promise<MetricSources['disk']> | undefined;
@@ -75,7 +74,6 @@ export class Monitoring {
       calls: this.calls,
       times: this.times,
       commits: this.commits,
-      diskHealth: this.diskHealth,
       backups: this.backups?.isResponsible === true ? this.backups : undefined,
       disk: await this.#measureDisk(),
     });

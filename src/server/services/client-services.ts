@@ -9,7 +9,7 @@ import { storeMethods } from '../../api/store-methods.js';
 import { Gateway } from '../../gateway/gateway.js';
 import { realClock } from '../../nodejs/clock.js';
 import { realRandom } from '../../nodejs/random.js';
-import type { ServiceBackend } from '../../replica/service-backend.js';
+import type { AllGroups, ServiceBackend } from '../../replica/service-backend.js';
 import type { ReplicaStatus } from '../../replica/status.js';
 import type { HandlerHooks } from '../../rpc/handlers.js';
 import { metadataOf } from '../../rpc/metadata.js';
@@ -88,13 +88,13 @@ export async function serveClientServices(
   access: AccessControl | undefined,
   tls: Pick<ReplicaTls, 'clients' | 'peers'>,
   pageSetting: PageSetting & { readonly metricsServer?: Server; readonly connectToGroup?: ConnectToGroup },
-): Promise<Health> {
+): Promise<{ readonly health: Health; readonly allGroups: AllGroups | undefined }> {
   const { peerAddress } = replica.status();
   const { calls } = monitoring;
   const tracing = await monitoring.startTracing(peerAddress);
   server.observeCalls(monitoring.observerFor);
   const schemes = { clients: schemeOf(tls.clients), peers: schemeOf(tls.peers) };
-  const { methods, peerMethods, watches, feed } = storeMethods({
+  const { methods, peerMethods, watches, feed, allGroups } = storeMethods({
     connectToGroup: pageSetting.connectToGroup,
     ...{ replica, access, operations: calls.addPipeline(pipelineMethod.path) },
     etcd: {
@@ -142,5 +142,5 @@ export async function serveClientServices(
   access?.file?.watch();
   const health = await serveHealthAndReflection(server, access);
   calls.noteKinds([...methods, ...health.methods]);
-  return health;
+  return { health, allGroups };
 }

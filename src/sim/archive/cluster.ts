@@ -2,6 +2,7 @@ import { GroupServiceService as groupService } from '../../../gen/synod/group/v1
 import { itemAt } from '../../check/linearizable/arrays.js';
 import type { EngineName } from '../../replica/engine/engine.js';
 import type { Replica } from '../../replica/replica.js';
+import type { AllGroups } from '../../replica/service-backend.js';
 import { ApiTransport } from '../clusters/api-transport.js';
 import { VotingCluster } from '../clusters/voting-cluster.js';
 import type { Machine } from '../core/machine.js';
@@ -134,16 +135,16 @@ export class ArchivedCluster {
           const ends = all.filter(({ to }) => to === address);
           return new ApiTransport(itemAt(ends, 0)).duplex(groupService.exchange, {});
         },
-        onStarted: (replica) => this.#onStarted(replica, index === 0),
+        onStarted: (replica, allGroups) => this.#onStarted(replica, allGroups, index === 0),
       },
     });
   }
 
-  #onStarted(replica: Replica, isOfRootGroup: boolean): void {
+  #onStarted(replica: Replica, allGroups: AllGroups | undefined, isOfRootGroup: boolean): void {
     this.model.follow(replica, isOfRootGroup);
     const index = replica.identity.replica - 1;
     const process = this.archiving[index]?.process;
     if (isOfRootGroup && process !== undefined)
-      this.savers.start(itemAt(this.#savers, index), replica, process);
+      this.savers.start(itemAt(this.#savers, index), replica, allGroups, process);
   }
 }

@@ -1,4 +1,5 @@
 import type { Replica } from '../../replica/replica.js';
+import type { AllGroups } from '../../replica/service-backend.js';
 import type { Logger } from '../../runtime/logger.js';
 import { Backups, type BackupOptions } from '../../backup/schedule.js';
 import type { SimulatedProcess } from '../core/process.js';
@@ -50,8 +51,8 @@ export class Savers {
     return [...this.#started].flatMap(([process, running]) => (process?.state === 'running' ? running : []));
   }
 
-  start(saver: Saver, replica: Replica, process: SimulatedProcess): void {
-    const backups = new Backups(this.options, replica, this.#loggerOf(saver), {
+  start(saver: Saver, replica: Replica, allGroups: AllGroups | undefined, process: SimulatedProcess): void {
+    const backups = new Backups(this.options, replica, allGroups, this.#loggerOf(saver), {
       clock: process.clock,
       wallClockMs: this.wallClockMs,
       random: this.simulation.randomFor(`backups of ${process.name}`),

@@ -8,7 +8,7 @@ import type { Tokens } from '../../api/access/tokens.js';
 import type { ConnectToGroup } from '../../api/shards/links.js';
 import { storeMethods } from '../../api/store-methods.js';
 import { MethodTable, type Stub } from '../../api/table.js';
-import type { ServiceBackend, VotingBackend } from '../../replica/service-backend.js';
+import type { AllGroups, ServiceBackend, VotingBackend } from '../../replica/service-backend.js';
 import type { Clock } from '../../runtime/clock.js';
 import type { Random } from '../../runtime/random.js';
 import { withPrefix, type KeyRange } from '../../state/mvcc/key-range.js';
@@ -87,6 +87,7 @@ class ObservedTable extends MethodTable {
 /** The API of a simulated server: the methods that a real one mounts, with access control. */
 export class SimulatedApi {
   readonly table: ObservedTable;
+  readonly allGroups: AllGroups | undefined;
 
   constructor(
     readonly replica: ServiceBackend,
@@ -98,7 +99,8 @@ export class SimulatedApi {
     const access = enablesAuth && replica.voting ? byStoredUsers(replica.voting) : byFile;
     const schemes = { clients: 'http', peers: 'http' } as const;
     const etcd = { clock, random, schemes, watches, toleratedTimeouts };
-    const { methods, peerMethods } = storeMethods({ replica, access, etcd, connectToGroup });
+    const { methods, peerMethods, allGroups } = storeMethods({ replica, access, etcd, connectToGroup });
+    this.allGroups = allGroups;
     this.table = new ObservedTable([...methods, ...peerMethods], access);
   }
 

@@ -7,15 +7,20 @@ import { createSnapshot } from '../../state/snapshot/writer.js';
 import type { SimulatedProcess } from '../core/process.js';
 import type { Simulation } from '../core/simulation.js';
 import { SimulatedDisk } from '../disk/disk.js';
+import type { SimulatedApi } from './api.js';
 
 /** Saves the state through one replica. Does nothing if the replica cannot serve a read. */
 export function saveBackup(
-  { replica, process }: { readonly replica: Replica; readonly process: SimulatedProcess },
+  {
+    replica,
+    process,
+    api,
+  }: { readonly replica: Replica; readonly process: SimulatedProcess; readonly api: SimulatedApi },
   onSaved: (backup: readonly Uint8Array[]) => void,
 ): void {
   const save = async () => {
     const backup: Uint8Array[] = [];
-    for await (const { chunk } of replica.save(new AbortController().signal))
+    for await (const { chunk } of replica.save(new AbortController().signal, api.allGroups?.readAll))
       if (chunk.content.length > 0) backup.push(chunk.content);
     onSaved(backup);
   };

@@ -138,7 +138,7 @@ export class VotingCluster implements SimulatedCluster, Operator {
           // The learner in its place can be the first to apply a change.
           if (!machine.injectedFaults.has('lost-directory') || host.joined !== undefined)
             this.#period.follow(running.replica);
-          this.#options.group?.onStarted(running.replica);
+          this.#options.group?.onStarted(running.replica, api.allGroups);
           host.checksUntilStateCheck = 0;
           running.replica.registry.clientAddresses.set(host.id, machine.host);
           running.replica.start();

@@ -3,6 +3,7 @@ import type { EngineName } from '../../replica/engine/engine.js';
 import type { Replica } from '../../replica/replica.js';
 import type { ReplicaSettings, TestOverrides } from '../../replica/replica-options.js';
 import type { ReadPath } from '../../replica/requests/frontend.js';
+import type { AllGroups } from '../../replica/service-backend.js';
 import type { ApplyObserver } from '../../state/machine.js';
 import type { DiskLatency } from '../core/machine.js';
 import type { SimulatedProcess } from '../core/process.js';
@@ -19,7 +20,7 @@ export interface GroupOptions {
   readonly pieceBytes: number;
   readonly purgeDelayMs?: number;
   readonly connectFrom: (host: string, process: SimulatedProcess) => ConnectToGroup;
-  readonly onStarted: (replica: Replica) => void;
+  readonly onStarted: (replica: Replica, allGroups: AllGroups | undefined) => void;
 }
 
 export interface VotingClusterOptions

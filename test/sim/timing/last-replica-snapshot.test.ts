@@ -54,7 +54,10 @@ for (const engine of ['omnipaxos', 'paxos'] as const)
       const signal = new Cancellation();
       cluster.clock.timer(10_000, () => signal.abort());
       const replica = cluster.replica(1);
-      const backups = [replica.stateToSave(signal), replica.save(signal)[Symbol.asyncIterator]().next()];
+      const backups = [
+        replica.stateToSave(signal),
+        replica.save(signal, undefined)[Symbol.asyncIterator]().next(),
+      ];
       await cluster.run(Promise.all(backups.map((backup) => rejection<LogError>(backup, LogError))));
     });
 
