@@ -9,7 +9,7 @@ import { ReadView } from '../../src/state/reads/read-view.js';
 import { backupFile, expectedValues, fixturesDirectory, unpack } from '../external/compatibility/fixture.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../system/processes/temporary-directory.js';
 
-const fixture = join(fixturesDirectory, 'format-1');
+const fixture = join(fixturesDirectory, 'release-489e8bd');
 const { signal } = new AbortController();
 
 async function keysOf(path: string): Promise<Record<string, string>> {

@@ -14,7 +14,7 @@ import { temporaryDirectory } from '../../system/processes/temporary-directory.j
 describe('A replica with a data directory of state version 1', () => {
   it('answers only status and liveness, until a majority has raised the version', async () => {
     const directory = await temporaryDirectory();
-    await unpack(join(fixturesDirectory, 'format-1', 'omnipaxos-cluster'), directory.path);
+    await unpack(join(fixturesDirectory, 'release-489e8bd', 'omnipaxos-cluster'), directory.path);
     const peers = (await freePorts(3)).map((port, index) => ({
       id: index + 1,
       address: `127.0.0.1:${port}`,
