@@ -256,6 +256,13 @@ export default {
       to: { path: '^src/state/mvcc/disk/', pathNot: '/(backend|builder|file)\\.ts$' },
     },
     {
+      name: 'old-versions-stay-in-state',
+      comment: 'Use versions.ts. scripts/check-thresholds.js lists the files that may test a flag of an old version.',
+      severity: 'error',
+      from: { path: '^src/', pathNot: '^src/state/' },
+      to: { path: '^src/state/upgrade/' },
+    },
+    {
       name: 'handlers-serve-one-group',
       comment: 'The routing stage and src/api/shards deal with other groups.',
       severity: 'error',

@@ -314,6 +314,7 @@ lint-patterns: dependencies
 
 lint: lint-parts typecheck lint-patterns ## check types, style, regular expressions, layers and the compatibility of proto/
 	$(BIN)/oxlint src test bench
+	node scripts/check-thresholds.js
 	$(BIN)/oxlint --config scripts/oxlintrc.json scripts release
 	$(BIN)/buf lint
 	$(BIN)/buf format --diff --exit-code --path proto/synod

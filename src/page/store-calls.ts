@@ -188,11 +188,10 @@ export class StoreCalls {
   }
 
   #store(): ReadView {
-    const view = this.replica.view();
-    if (view.isAvailable) return view;
+    if (this.replica.voting !== undefined) return this.replica.view();
     throw new PageError(
       409,
-      'Keys cannot be listed: the cluster has no versioned store. Use synod get and synod put.',
+      'Keys cannot be listed: the engine primary-backup has no ranges. Use synod get and synod put.',
     );
   }
 

@@ -53,7 +53,7 @@ export function limitsFor(proposals: readonly LimitsProposal[]): SetLimits {
   return { ...common, quotaBytes, isDefault: false };
 }
 
-/** As `limitsFor`, from state version 8 on. */
+/** As `limitsFor`, but a default quota fits the disks of the members that have one. */
 export function largeLimitsFor(
   proposals: readonly LimitsProposal[],
   now: { readonly usedBytes: number; readonly quotaBytes: number },
@@ -89,7 +89,7 @@ export interface LimitsOptions {
   readonly closing: CancelSignal;
 }
 
-const isUnset = ({ limits }: KeyValueStateMachine): boolean => limits?.historyBytes === 0;
+const isUnset = ({ limits }: KeyValueStateMachine): boolean => limits.historyBytes === 0;
 
 /** Until the first limits are in the log, a replica follows its own flags, so that they hold from its first request. */
 export const requestLimitsOf = (
@@ -101,7 +101,7 @@ export const requestLimitsOf = (
 function dueCommand(options: LimitsOptions, own: LimitsProposal): SetLimits | undefined {
   const { state, registry, helloProtocol, settings } = options;
   const { limits } = state;
-  if (limits === undefined || !options.isServing()) return undefined;
+  if (!options.isServing()) return undefined;
   const active = registry.activeReplicas(2 * settings.helloIntervalMs);
   const others = registry.peers
     .filter((peer) => active.includes(peer))
@@ -109,9 +109,7 @@ function dueCommand(options: LimitsOptions, own: LimitsProposal): SetLimits | un
   // An absent member can be the smallest, or the one with the flag. Only the first limits do not wait for it.
   if (others.length < registry.peers.length && !isUnset(state)) return undefined;
   const now = { usedBytes: usedBytes(state.versions), quotaBytes: limits.quotaBytes };
-  const command = state.version.hasLargeStores
-    ? largeLimitsFor([own, ...others], now)
-    : limitsFor([own, ...others]);
+  const command = largeLimitsFor([own, ...others], now);
   const next = applyLimitsCommand(limits, command, now.usedBytes);
   const fields = ['origin', 'quotaBytes', 'historyBytes'] as const;
   const isSame =
@@ -132,7 +130,7 @@ async function proposeIfDue(options: LimitsOptions, own: LimitsProposal): Promis
   const isChange = !isUnset(state);
   await log.propose({ command: encodeCommand(command), signal: closing });
   if (!isChange) return;
-  const { quotaBytes, historyBytes, requests = defaultRequestLimits } = state.limits ?? command;
+  const { quotaBytes, historyBytes, requests = defaultRequestLimits } = state.limits;
   settings.logger.info('limits-changed', 'changed the limits of the cluster', {
     quotaBytes,
     historyBytes,
@@ -162,7 +160,6 @@ async function largestPrefixes({ state, settings, closing }: LimitsOptions): Pro
 function warn(options: LimitsOptions): boolean {
   const { limits, versions } = options.state;
   const { logger } = options.settings;
-  if (limits === undefined) return false;
   const fields = { usedBytes: usedBytes(versions), quotaBytes: limits.quotaBytes };
   if (hasAlarm(limits)) {
     const message =

@@ -82,15 +82,14 @@ export class RelayKeeper {
         : undefined;
     if (relay === undefined || this.#isUnusable || freeze !== undefined || hasChangedOver(administration))
       return undefined;
-    const { hasChangeovers, watchesFences } = replica.view();
     const opening = { kind: 'open-relay', replicaId: replica.identity.replica } as const;
-    const routed =
-      route !== undefined && watchesFences
-        ? { ...opening, route: { target: route.target, urls: [...route.listenUrls, ...route.targetUrls] } }
-        : undefined;
-    // After a rolling upgrade, the relay has opened at a state version that could not record its route.
+    const routed = route && {
+      ...opening,
+      route: { target: route.target, urls: [...route.listenUrls, ...route.targetUrls] },
+    };
+    // An earlier process may have opened the relay with another route, or with none.
     if (routed !== undefined && !this.#hasSentRoute) return routed;
-    return (this.#isCurrent && this.#isListed) || !hasChangeovers ? undefined : (routed ?? opening);
+    return this.#isCurrent && this.#isListed ? undefined : (routed ?? opening);
   }
 
   /** Keeps the record of the target current once the import is over, because the flags can change at any restart. */

@@ -22,7 +22,7 @@ import { LifeCycle } from './life-cycle.js';
 import { requestLimitsOf } from './limits.js';
 import { recoverFoundation } from './opening.js';
 import type { ReplicaOptions } from './replica-options.js';
-import type { BackendIdentity, ReadAllGroups, Space } from './service-backend.js';
+import type { BackendIdentity, ReadAllGroups, VotingBackend } from './service-backend.js';
 import { backupChunks } from './shards/backup.js';
 import { readyToSave } from './snapshots/provider.js';
 import type { TransferChunk } from './snapshots/transfer.js';
@@ -155,7 +155,7 @@ export class Replica<Opened extends Engine = Engine> {
     return this.#parts.settings.electionTimeoutMs;
   }
 
-  get space(): Space {
+  get space(): VotingBackend['space'] {
     const members = this.registry.members.map(({ id }) => id);
     const fullDisks = members.filter((id) => this.#parts.disks.isFull(id));
     return { limits: this.#state.limits, members, fullDisks };

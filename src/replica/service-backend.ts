@@ -33,7 +33,7 @@ export interface BackendIdentity {
 
 /** What limits the growth of the state, as far as one replica knows. */
 export interface Space {
-  /** Undefined if the state version, or the engine, has none. */
+  /** Undefined for `primary-backup`. */
   readonly limits: ClusterLimits | undefined;
   readonly members: readonly number[];
   /** The members whose disks are full. */
@@ -100,6 +100,7 @@ export interface VotingBackend extends ServiceBackend {
   /** Undefined unless the replica keeps one. */
   readonly trail: Trail | undefined;
   readonly phase: UpgradePhase;
+  readonly space: Space & { readonly limits: ClusterLimits };
   readonly group: LocalGroup;
   readonly diskHealth: Pick<DiskHealth, 'isHanging' | 'waitMs'>;
   readonly loggedIn: Listeners<[Login]>;

@@ -177,7 +177,7 @@ export function replicaStatus(sources: StatusSources): ReplicaStatus {
     keyCount: state.store.size,
     stateVersion: state.stateVersion,
     holdsStateVersion: sources.holdsStateVersion,
-    hasSpaceAlarm: state.limits !== undefined && hasAlarm(state.limits),
+    hasSpaceAlarm: hasAlarm(state.limits),
     peers: registry.members.map(({ id, address }) => peerStatus(sources, id, address)),
     voters: votersStatus(state.membership),
     refusals: registry.refusals,

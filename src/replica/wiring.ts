@@ -335,7 +335,7 @@ function newFrontend(core: Core, requestAges: RequestAges, membership: Membershi
     firstRevision: core.firstRevision,
     requestAges,
     parameters: settings.sessionParameters,
-    numbersBatches: () => state.version.numbersBatches,
+    sharesSequences: true,
     reads: () => settings.reads,
     view: core.view,
     state,

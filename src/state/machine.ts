@@ -129,9 +129,9 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     return this.#state.membership;
   }
 
-  /** Undefined before state version 6. */
-  get limits(): ClusterLimits | undefined {
-    return this.#state.limits;
+  /** Before state version 6, those that the upgrade will give the state. */
+  get limits(): ClusterLimits {
+    return this.#state.limits ?? inheritedLimits;
   }
 
   get administration(): Administration {

@@ -11,8 +11,6 @@ import { Router } from '../../src/api/shards/router.js';
 import { responseLost } from '../../src/api/shards/long-response.js';
 import { exitCodes } from '../../src/cli/errors.js';
 import { MapCopies } from '../../src/replica/shards/map-copies.js';
-import { KeyValueStateMachine } from '../../src/state/machine.js';
-import { latestVersion } from '../../src/state/versions.js';
 import { reachableStatus } from '../../src/status/report.js';
 import { put } from '../api/etcd/etcd-client.js';
 import { eventually } from '../api/shards/three-groups.js';
@@ -140,17 +138,14 @@ describe('synod quota', () => {
       expect(await synod(address, 'quota set t/ --headroom none')).not.to.include('+');
     }));
 
-  it('names a held state version, and a group that has not taken the quotas', () =>
+  it('names a group that has not taken the quotas', () =>
     Groups.with({ groups: 2 }, async (groups) => {
       const address = groups.endpoints(1)[0]!;
       await groups.allow('shop/');
       await groups.join(2);
-      const version = { ...latestVersion, hasQuotas: false };
-      const held = mock.getter(KeyValueStateMachine.prototype, 'version', () => version).mock;
-      const refused = await run(address, 'quota set s --keys 1').finally(() => held.restore());
       const lost = mock.method(MapCopies.prototype, 'send', () => Promise.reject(new Error('lost'))).mock;
       const partial = await run(address, 'quota set s --keys 1').finally(() => lost.restore());
-      expect(refused.stderr + partial.stderr).to.match(/--hold-state-version\n.*group 2 .* not upgraded/s);
+      expect(partial.stderr).to.match(/group 2 .* not upgraded/s);
     }));
 
   it('reports a removal whose first response was lost', () =>

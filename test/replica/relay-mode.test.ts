@@ -8,24 +8,21 @@ import { SimulatedCluster } from '../support/simulated-cluster.js';
 const route = { target: 'etcd:2379', listenUrls: ['http://synod:3479'], targetUrls: ['http://etcd:2379'] };
 
 describe('The keeper of a relay', () => {
-  it('records the route of a relay that has opened before state version 17', async () => {
+  it('records the route of a relay that has opened without one', async () => {
     const cluster = await SimulatedCluster.start({ engine: 'omnipaxos', seed });
     const replica = cluster.replica(1);
-    const view = replica.view.bind(replica);
-    replica.view = () => Object.defineProperty(view(), 'watchesFences', { value: false });
-    const relay = { setMode: () => undefined };
+    const action = { kind: 'open-relay', replicaId: 1 } as const;
+    const step = { kind: 'import', run: 'relay', number: 0, action } as const;
+    await cluster.run(replica.frontend.propose(step, { signal: new Cancellation() }));
+    expect(replica.administration.relays).to.deep.equal({ replicaIds: [1], routes: [] });
     new RelayKeeper({
       replica,
-      relay,
+      relay: { setMode: () => undefined },
       route,
       clock: cluster.clock,
       logger: silentLogger,
       closing: new Cancellation(),
     }).start();
-    await cluster.pass(1000);
-    expect(replica.administration.relays).to.deep.equal({ replicaIds: [1], routes: [] });
-    replica.view = view;
-    replica.stateChanged.emit();
     await cluster.pass(1000);
     expect(replica.administration.relays?.routes).to.deep.equal([
       { replicaId: 1, target: route.target, urls: ['http://synod:3479', 'http://etcd:2379'] },

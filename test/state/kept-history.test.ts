@@ -31,16 +31,16 @@ describe('the history', () => {
     const { driven, update, compact } = limitedTo(1e6, untilCompacted);
     expect(update()).to.include({ outcome: 'no-space' });
     compact();
-    expect(driven.state.limits?.isFull).to.equal(false);
+    expect(driven.state.limits.isFull).to.equal(false);
   });
 
   it('frees the quota if the last revision has deleted everything', () => {
     const { driven, compact } = limitedTo(1e6, untilCompacted);
     for (let key = 0; key < 30; key += 1) driven.run(transaction(putting(String(key), value)));
-    expect(driven.state.limits?.isFull).to.equal(true);
+    expect(driven.state.limits.isFull).to.equal(true);
     driven.run(transaction({ kind: 'delete', range: { ...withPrefix(''), key: '0' } }));
     compact();
-    expect(driven.state.limits?.isFull).to.equal(false);
+    expect(driven.state.limits.isFull).to.equal(false);
   });
 });
 

@@ -9,13 +9,10 @@ import {
   canBeginImport,
   copiedRevision,
   importStepProblem,
-  isStepOf,
   type ImportStep,
 } from '../../state/import/steps.js';
-import { checkAdministration } from '../call/availability.js';
 import { barrier, frontendFor, type Call } from '../call/call.js';
 import { callerOf } from '../call/caller.js';
-import { notUpgraded } from '../call/errors.js';
 import { unary, type Method } from '../call/method.js';
 
 const rejected = (message: string): CallError =>
@@ -52,7 +49,6 @@ function stateOf(replica: VotingBackend, call: Call): ApplyResponse {
   return {
     lastStep: administration.importStep,
     canBegin: canBeginImport(administration, view),
-    canFence: view.hasChangeovers,
     changeover: administration.changeover,
     source: administration.source,
     copiedRevision: copiedRevision(administration, view) ?? 0,
@@ -63,7 +59,9 @@ function stateOf(replica: VotingBackend, call: Call): ApplyResponse {
     hasShards: administration.sharding !== undefined,
     hasAccessFile: call.access?.file !== undefined,
     quotaCount: administration.quotas?.entries.length ?? 0,
-    canWatch: view.watchesFences,
+    // The commands of 0.7.0 read these two.
+    canFence: true,
+    canWatch: true,
     relayRoutes: (administration.relays?.routes ?? []).filter(({ replicaId }) => routed.includes(replicaId)),
     keepsRoutes: view.keepsRoutes,
   };
@@ -74,10 +72,7 @@ export const importMethod = (replica: VotingBackend): Method =>
   unary(service.apply, { permission: 'admin', waitsForLeader: true }, async ({ step: message }, context) => {
     const call = { ...context, waitsForLeader: context.clusterId === undefined };
     const step = message && parseField(() => importStepFromWire(message));
-    if (step === undefined || !isStepOf(step, replica.view()) || lacksFence(step, replica))
-      await barrier(call, replica);
-    checkAdministration(replica, 'data cannot be imported');
-    if (step !== undefined && !isStepOf(step, replica.view())) throw notUpgraded('etcd cannot be fenced');
+    if (step === undefined || lacksFence(step, replica)) await barrier(call, replica);
     if (step !== undefined && lacksFence(step, replica))
       throw rejected('the import was aborted, or has no fence; run `synod migrate --fence`');
     const proposal = step && { ...admitted(step, call), caller: callerOf(call) };

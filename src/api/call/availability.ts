@@ -1,24 +1,18 @@
 import { logCallError } from '../../replica/requests/call-errors.js';
 import { LogError } from '../../replicated-log/errors.js';
 import { StoreRefused } from '../../state/reads/read-view.js';
-import { notUpgraded } from './errors.js';
 import { checkOneUnit } from './placement.js';
-import { barrier, type Call, type CalledReplica } from './call.js';
+import type { Call } from './call.js';
 import { changeTask, unchanged, type TaskRunner, type TaskStep } from './task.js';
 
-/** The stage that rejects a task which the cluster would not take from any client, because of its limits or its state version. */
+/** The stage that rejects a task which the cluster would not take from any client, because of its limits. */
 export function checkAvailability(next: TaskStep): TaskStep {
   const check: TaskStep = (attempt) => {
-    const { task, call } = attempt;
+    const { task } = attempt;
     const { replica } = attempt.tasks;
     if (task.kind === 'read' && !task.isRange) checkOneUnit(replica.administration.sharding, task.ranges);
     if (task.kind !== 'change') return next(attempt);
     const { kind } = task.operation;
-    if (kind === 'change-auth' && !replica.view().hasAdministration)
-      return barrier(call, replica).then(() => {
-        checkAdministration(replica, 'users and roles cannot be changed');
-        return check(attempt);
-      });
     const { length } = task.write.fields;
     if (length > replica.requestLimits.bytes) {
       const detail = `the operation has ${length} bytes; the limit is ${replica.requestLimits.bytes}`;
@@ -34,15 +28,9 @@ export function checkAvailability(next: TaskStep): TaskStep {
   };
 }
 
-/** @throws CallError unless the state version has users and imports */
-export function checkAdministration(replica: CalledReplica, consequence: string): void {
-  if (!replica.view().hasAdministration) throw notUpgraded(consequence);
-}
-
 /**
  * The history is short until the first transaction (see `usedHistoryLimitBytes`), so a reader of the past runs an empty one.
  * Returns undefined if there is no need.
- * @throws StoreRefused if there is no versioned store
  */
 export function lengthenHistory(tasks: TaskRunner, call: Call): Promise<unknown> | undefined {
   if (!tasks.replica.view().hasShortHistory) return undefined;

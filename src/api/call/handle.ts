@@ -101,8 +101,8 @@ function proposalOf<Response>(
   const operation = task.kind === 'change' ? task.operation : undefined;
   const name = user?.stored?.name ?? '';
   const isRecorded = session !== undefined || requestId !== undefined;
-  const client = isRecorded ? ownerOfCall(call) : noOwner;
-  const owner = client !== noOwner && tasks.replica.view().hasOwners ? client : noOwner;
+  // The state of primary-backup records no owners.
+  const owner = isRecorded && tasks.replica.voting !== undefined ? ownerOfCall(call) : noOwner;
   if (fence === 0 && name === '' && owner === noOwner)
     return { kind: 'write', write, session, requestId, operation, caller };
   let issuer = issuers.get(user ?? tasks);

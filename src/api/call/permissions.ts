@@ -21,12 +21,11 @@ import type { Attempt, OtherGroups, Task, TaskStep } from './task.js';
 export function checkPermissions(next: TaskStep): TaskStep {
   return (attempt) => {
     const { task, tasks, call } = attempt;
-    const isUnfenced = task.kind === 'renew' && !tasks.replica.view().fencesRenewals;
     const leases = tasks.groups?.exist === true ? leasesToList(task, call) : undefined;
     const reading = leases === undefined ? readLargeLeases(attempt) : undefined;
-    return leases === undefined && reading === undefined && !isUnfenced
+    return leases === undefined && reading === undefined
       ? whenPermitted(attempt, next)
-      : prepareLeases(attempt, leases, isUnfenced, reading).then(() => whenPermitted(attempt, next));
+      : prepareLeases(attempt, leases, reading).then(() => whenPermitted(attempt, next));
   };
 }
 
@@ -117,8 +116,7 @@ function checkTask<Response>(rights: Rights, { task, tasks, keysOfLease }: Attem
 
 function localKeys(replica: CalledReplica): KeysOfLease {
   return (id, permitted) => {
-    const view = replica.view();
-    const key = view.isAvailable ? atOnce(view.leaseReads.keyOutside(id, permitted)) : undefined;
+    const key = atOnce(replica.view().leaseReads.keyOutside(id, permitted));
     return key === undefined ? [] : [key];
   };
 }
@@ -167,11 +165,10 @@ async function keysInAllGroups(
   };
 }
 
-/** Checks the keys that leases have in all groups, and confirms a renewal in a state version that gives it no fence. */
+/** Checks the keys that leases have in all groups. */
 async function prepareLeases<Response>(
   attempt: Attempt<Response>,
   ids: readonly LeaseId[] | undefined,
-  isUnfenced: boolean,
   reading: Promise<unknown> | undefined,
 ): Promise<void> {
   const { call } = attempt;
@@ -181,5 +178,4 @@ async function prepareLeases<Response>(
     await barrier(call, replica);
     attempt.keysOfLease = await keysInAllGroups(groups, ids, call);
   }
-  if (isUnfenced) await confirmRights(call, replica, (rights) => checkTask(rights, attempt));
 }

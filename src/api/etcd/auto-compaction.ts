@@ -33,7 +33,7 @@ export async function compactByPolicy(
     await clock.sleep(intervalMs, signal);
     if (signal.aborted) return;
     const [view, nowMs] = [replica.view(), clock.now()];
-    if (!view.isAvailable || isClosed(view.administration)) continue;
+    if (isClosed(view.administration)) continue;
     const step = replica.group.hasLanes ? laneCount : 1;
     samples.push({ dueMs: nowMs + retentionMs, revision: view.revision - step * revisions });
     const revision = samples.findLast(({ dueMs }) => dueMs <= nowMs)?.revision ?? 0;

@@ -14,7 +14,6 @@ import type { Caller } from '../../replicated-log/authors-wire.js';
 import { addressOfUrl, schemeOfUrl, sortedUrls, urlWith } from '../../replicated-log/peer-urls.js';
 import { CallError } from '../../rpc/call-error.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
-import { stateVersionOf } from '../../state/versions.js';
 import { listedVoters } from '../../replicated-log/listed-voters.js';
 import { memberErrors } from './errors.js';
 import { Headers, memberNumber } from './header.js';
@@ -129,31 +128,22 @@ export class ClusterApi {
     return urls;
   }
 
-  get #storesUrls(): boolean {
-    return stateVersionOf(this.backend.status().stateVersion).hasPeerUrls;
-  }
-
   /** Only `synod etcd`, which has listings, dials a peer in another scheme than its own. */
   get #followsSchemes(): boolean {
     return this.listings !== undefined;
   }
 
-  /** @throws CallError if the state cannot hold the URLs */
-  #placeAt(urls: readonly string[]): { readonly address: string; readonly urls?: readonly string[] } {
+  #placeAt(urls: readonly string[]): { readonly address: string; readonly urls: readonly string[] } {
     const [address = ''] = urls.map(addressOfUrl).sort();
-    if (urls.length > 1 && !this.#storesUrls) throw needsUpgrade('have several peer URLs');
-    if (!this.#storesUrls) return { address };
     return { address, urls: this.#followsSchemes ? urls : sortedUrls(urls.map((url) => this.#dialled(url))) };
   }
 
   /** @throws CallError if a restart in the scheme of these URLs would cut the member off */
   #checkSchemes(urls: readonly string[]): void {
-    if (urls.every((url) => url === urlWith(this.schemes.peers, url))) return;
-    if (!this.#followsSchemes)
-      throw membersRefused(
-        `all replicas of \`synod serve\` use ${this.schemes.peers} for peers; to change that, stop all and start them with the new flags`,
-      );
-    if (!this.#storesUrls) throw needsUpgrade('change the scheme of its peer URLs');
+    if (this.#followsSchemes || urls.every((url) => url === urlWith(this.schemes.peers, url))) return;
+    throw membersRefused(
+      `all replicas of \`synod serve\` use ${this.schemes.peers} for peers; to change that, stop all and start them with the new flags`,
+    );
   }
 
   /** The URL as this replica dials it. */
@@ -193,13 +183,6 @@ export class ClusterApi {
 
 export const isLearner = (voters: VotersStatus | undefined, id: number): boolean =>
   voters !== undefined && !listedVoters(voters).includes(id);
-
-const needsUpgrade = (action: string): CallError =>
-  new CallError({
-    code: 'UNIMPLEMENTED',
-    reason: 'NOT_AVAILABLE',
-    message: `a member cannot ${action} until all replicas are upgraded and run without --hold-state-version`,
-  });
 
 /** Returns the canonical form of a peer URL. @throws CallError */
 function checkedUrl(url: string): string {

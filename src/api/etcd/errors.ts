@@ -125,8 +125,7 @@ const refusals: Record<StoreRefusal, CallErrorDetails> = {
   'not-available': {
     code: 'UNIMPLEMENTED',
     reason: 'NOT_AVAILABLE',
-    message:
-      'the cluster has no versioned store until all replicas are upgraded and run without --hold-state-version',
+    message: 'the state version of the cluster does not offer this operation',
   },
 };
 

@@ -38,10 +38,9 @@ export class Headers {
     return { ...this.#ids, revision: BigInt(revision), raftTerm: BigInt(round) };
   }
 
-  /** The header with the revision of the local state, which is 0 without a versioned store. */
+  /** The header with the revision of the local state. */
   get current(): ResponseHeader {
-    const view = this.backend.view();
-    return this.at(view.isAvailable ? view.revision : 0);
+    return this.at(this.backend.view().revision);
   }
 
   /** The bytes of `at(revision)`. */

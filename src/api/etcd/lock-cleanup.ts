@@ -3,7 +3,7 @@ import type { CancelSignal } from '../../runtime/cancellation.js';
 import type { Clock } from '../../runtime/clock.js';
 
 const pauseMs = 500;
-/** Every step gets this many attempts, in any state version and also beyond the limit of memory. */
+/** Every step gets this many attempts, even if it may not persist or is beyond the limit of memory. */
 const shortAttempts = 3;
 /** Estimated memory of a step without its keys and its value. */
 const overheadBytes = 2048;

@@ -131,10 +131,8 @@ export class LockKeys {
 
   /** Whether every member that can grant a lock is known to write a key again before it relies on it. */
   allRewriteClaims(): Promise<boolean> {
-    const { replica } = this.tasks;
     // After a move back, etcd grants the locks.
-    const hasSuccessor = replica.view().administration.freeze?.successorClusterId !== undefined;
-    return Promise.resolve(replica.view().rewritesClaims && !hasSuccessor);
+    return Promise.resolve(this.tasks.replica.administration.freeze?.successorClusterId === undefined);
   }
 
   /** The prefix whose write rate applies to a key; empty if there is none. Every group has the quotas. */

@@ -15,8 +15,8 @@
  * A removal thus finds the revision that it requires only if no call has acquired the lock with that key. A full quota can refuse the
  * write of rule 3, but only for a key that has reached `claimVersionLimit`. The removal of such a key also requires that it still waits.
  *
- * Earlier releases do not follow rule 3, and earlier state versions let a full quota refuse any write. A removal is therefore repeated
- * only briefly, unless `allRewriteClaims` held before its write was made. The same decides whether a write in doubt is followed up.
+ * etcd does not follow rule 3, and neither does another group that is not upgraded yet. A removal is therefore repeated only briefly,
+ * unless `allRewriteClaims` held before its write was made. The same decides whether a write in doubt is followed up.
  */
 
 import { CallError, toCallError } from '../../rpc/call-error.js';
@@ -141,7 +141,7 @@ export class LockQueue {
     const callers = this.#callers.get(key) ?? { key, count: 0, unused: undefined, abandoned: undefined };
     this.#callers.set(key, callers);
     return this.#asCaller(callers, async () => {
-      // A short removal belongs to a state version in which this call may be unable to write the key again.
+      // With a short removal, the group of the key may not let this call write it again.
       if (callers.abandoned?.isLasting === false)
         await abortable(callers.abandoned.removal, signal, cancelled);
       return this.#acquire({ claim, callers, call, signal });

@@ -23,7 +23,7 @@ import { Hasher } from '../../runtime/hash.js';
 import { usedBytes, type SetAlarm } from '../../state/quotas/quota.js';
 import type { ReadView } from '../../state/reads/read-view.js';
 import { isLearner } from './cluster.js';
-import { notOffered, notUpgraded } from '../call/errors.js';
+import { notOffered } from '../call/errors.js';
 import { memberErrors } from './errors.js';
 import { Headers, memberNumber } from './header.js';
 
@@ -51,6 +51,7 @@ export function leaderOf({ id, leader, peers, serving }: ReplicaStatus): number 
  * the quota, and the total adds what a defragmentation would free. Neither is 0, because tools divide by them.
  */
 export function databaseSize(view: ReadView, quotaBytes: number): { totalBytes: number; inUseBytes: number } {
+  // The metrics of primary-backup ask too, and so does the reserve of the disk while a replica is closed.
   if (!view.isAvailable) return { totalBytes: 1, inUseBytes: 1 };
   const inUseBytes = Math.max(1, usedBytes(view));
   // Unused space never causes the alarm, so it must not make the quota look exceeded.
@@ -100,7 +101,7 @@ export class MaintenanceApi {
     const status = this.backend.status();
     const header = this.#headers.current;
     const leader = leaderOf(status);
-    const quotaBytes = this.backend.space.limits?.quotaBytes ?? 0;
+    const quotaBytes = this.backend.space.limits.quotaBytes;
     const { totalBytes, inUseBytes } = databaseSize(this.backend.view(), quotaBytes);
     return {
       header,
@@ -134,8 +135,7 @@ export class MaintenanceApi {
     const { limits } = this.backend.space;
     if (isActive && alarm === AlarmType.CORRUPT)
       throw notOffered('Synod stops a corrupt replica automatically');
-    if (isActive && limits === undefined) throw notUpgraded('alarms cannot be raised');
-    if (alarm !== AlarmType.NOSPACE || limits === undefined) return respond([]);
+    if (alarm !== AlarmType.NOSPACE) return respond([]);
     const member = String(memberID);
     const isClearable = limits.isFull || limits.alarms.includes(member);
     if (!isActive && !(action === AlarmAction.DEACTIVATE && isClearable)) return respond([]);
@@ -186,8 +186,8 @@ export class MaintenanceApi {
   #alarms(): AlarmMember[] {
     const { limits, members, fullDisks } = this.backend.space;
     const { clusterId } = this.backend.identity;
-    const full = (limits?.isFull === true ? members : fullDisks).map((id) => memberNumber(clusterId, id));
-    const all = new Set([...full, ...(limits?.alarms ?? []).map(BigInt)]);
+    const full = (limits.isFull ? members : fullDisks).map((id) => memberNumber(clusterId, id));
+    const all = new Set([...full, ...limits.alarms.map(BigInt)]);
     return Array.from(all, (memberID) => ({ memberID, alarm: AlarmType.NOSPACE }));
   }
 }

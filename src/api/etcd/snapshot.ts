@@ -1,20 +1,16 @@
-import { createHash } from 'node:crypto';
 import type { SnapshotResponse } from '../../../gen/etcdserverpb/rpc.js';
 import { etcdFile } from '../../etcd-data/export.js';
 import type { VotingBackend } from '../../replica/service-backend.js';
-import type { TransferChunk } from '../../replica/snapshots/transfer.js';
 import { LogError } from '../../replicated-log/errors.js';
 import { bufferOf } from '../../runtime/bytes.js';
 import { Cancellation, type CancelSignal } from '../../runtime/cancellation.js';
 import type { Clock } from '../../runtime/clock.js';
 import { tagsOf, Writer } from '../../runtime/protobuf.js';
 import type { StateView } from '../../state/snapshot/writer.js';
-import { SnapshotEncoder } from '../../storage/snapshots/encoder.js';
-import { hashPadding } from '../../storage/snapshots/format.js';
 import { closedToClients } from '../call/errors.js';
 import { apiVersion } from './maintenance.js';
 
-type Source = Pick<VotingBackend, 'save' | 'stateToSave' | 'localStateToSave'>;
+type Source = Pick<VotingBackend, 'stateToSave' | 'localStateToSave'>;
 
 /** Outlasts an election, and ends before the 5 s that scripts often give etcdctl. */
 const barrierLimitMs = 3000;
@@ -28,20 +24,21 @@ export const encodeSnapshotResponse = Writer.encoder((writer, response: Snapshot
   writer.bytes(tags.blob, response.blob).text(tags.version, response.version);
 });
 
-/** The state in etcd's format. Before state version 4 it has no revisions, and is sent in Synod's format. */
+/** The state in etcd's format. */
 export async function* etcdSnapshot(
   replica: Source,
   signal: CancelSignal,
   clock: Clock,
 ): AsyncGenerator<SnapshotResponse> {
   const state = await latestState(replica, signal, clock);
-  if (state.store.versions === undefined) {
-    yield* ownSnapshot(replica.save(signal, undefined));
-    return;
-  }
   if (state.administration.isImporting) throw closedToClients(state.administration);
   for await (const { bytes, remainingBytes } of etcdFile(state, clock))
-    yield { ...responseWith(bytes), remainingBytes: BigInt(remainingBytes) };
+    yield {
+      header: undefined,
+      remainingBytes: BigInt(remainingBytes),
+      blob: bufferOf(bytes),
+      version: apiVersion,
+    };
 }
 
 /**
@@ -71,31 +68,3 @@ async function latestState(replica: Source, signal: CancelSignal, clock: Clock):
     signal.removeEventListener('abort', giveUp);
   }
 }
-
-/**
- * The snapshot file that `synod snapshot save` writes, in messages. Clients of etcd expect the SHA-256 hash of the file in the last
- * one, and refuse a file in which it does not follow a whole number of sectors.
- */
-async function* ownSnapshot(chunks: AsyncIterable<TransferChunk>): AsyncGenerator<SnapshotResponse> {
-  const hash = createHash('sha256');
-  const encoder = new SnapshotEncoder();
-  const hashed = (blob: Uint8Array): SnapshotResponse => {
-    hash.update(blob);
-    return responseWith(blob);
-  };
-  for await (const { through, chunk } of chunks) {
-    if (chunk.number === 0) yield hashed(encoder.header(through));
-    yield hashed(encoder.chunk(chunk.content));
-  }
-  yield hashed(encoder.footer());
-  yield hashed(Buffer.alloc(hashPadding(encoder.bytes)));
-  yield responseWith(hash.digest());
-}
-
-const responseWith = (blob: Uint8Array): SnapshotResponse => ({
-  header: undefined,
-  // Unknown, because the state is encoded while it is sent.
-  remainingBytes: 0n,
-  blob: bufferOf(blob),
-  version: apiVersion,
-});

@@ -16,7 +16,7 @@ export async function describe(
   if (group === undefined) return { stateVersion: 0, historyId: '', group: 0 };
   const { state } = group.options;
   // The first session names the history. A watch needs that name before its first event.
-  if (wantsHistoryId && state.version.hasRandomSessionIds && state.sessions.firstClientId === 0)
+  if (wantsHistoryId && state.sessions.firstClientId === 0)
     await frontendFor(call, replica).propose({ kind: 'open-session', owner: replicasOwner }, call);
   const otherVersion = await groups?.relayedStateVersion(call);
   return {

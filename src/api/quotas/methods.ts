@@ -11,7 +11,6 @@ import { barrier, type Call } from '../call/call.js';
 import { checkCopyAccess } from '../call/permissions.js';
 import type { Traits } from '../call/context.js';
 import { changeTask, unchanged, type TaskRunner } from '../call/task.js';
-import { notUpgraded } from '../call/errors.js';
 import { refusalError } from '../etcd/errors.js';
 import { unary, type Method } from '../call/method.js';
 import type { GroupQueries } from '../shards/queries.js';
@@ -35,11 +34,6 @@ export function quotaMethods(
   }
 
   async function apply(change: QuotaChange, call: Call): Promise<object> {
-    // A replica of an earlier release would stop at the command.
-    if (!state.version.hasQuotaHeadroom) await barrier(call, replica);
-    if (!state.version.hasQuotas) throw notUpgraded('quotas cannot be changed');
-    if (change.headroomBytes && !state.version.hasQuotaHeadroom)
-      throw notUpgraded('a quota cannot have headroom');
     try {
       await tasks.run(changeTask({ kind: 'change-quota', change }, unchanged), call);
     } catch (error) {
@@ -62,7 +56,7 @@ export function quotaMethods(
         (bytes) => {
           const report = UsagePart.decode(bytes).quotas;
           reports.add(report);
-          // A group whose state version is held responds, but counts nothing.
+          // A group that has not taken the quotas yet responds, but counts nothing.
           if (report === undefined && ownReport !== undefined) silentGroups.push(group);
           else if (hasHeadroom(ownReport?.quotas) && !hasHeadroom(report?.quotas)) silentGroups.push(group);
         },

@@ -150,7 +150,7 @@ export async function readAllGroups(
   store.bump(revision);
   for (const lease of view.store.versions?.leases.entries() ?? [])
     if (isTimed(lease)) store.leases.renew(lease.id, lease.ttlSeconds);
-  const layout = view.version.hasVacantGroups ? layoutOf(mapOf(view.administration.sharding)) : undefined;
+  const layout = layoutOf(mapOf(view.administration.sharding));
   // The counters of the quotas cover only this group, so the restored cluster counts again.
   const administration = { ...view.administration, sharding: undefined, prefixUses: undefined, layout };
   return {

@@ -13,7 +13,7 @@ import { groupKey, metadataOf, requestIdKey, sessionKey } from '../../rpc/metada
 import type { Clock } from '../../runtime/clock.js';
 import { loginFromWire } from '../../state/codec/administration-wire.js';
 import type { ReadView } from '../../state/reads/read-view.js';
-import { enrolmentProblem, noResult, notUpgraded } from '../../state/shards/commands.js';
+import { enrolmentProblem, noResult } from '../../state/shards/commands.js';
 import { awaitsRoot } from '../../state/shards/holdings.js';
 import { reclaimProblem, unknownOrigin } from '../../state/shards/reclaim.js';
 import { keyRangeOf } from '../../state/mvcc/spans.js';
@@ -74,7 +74,6 @@ async function enrol(
       'it has the cluster id of an existing group; start a new cluster with another --cluster-id',
     );
   }
-  if (!local.options.state.version.hasShards) throw shardsRefused(notUpgraded);
   // Each replica checks the rights for the requests that it passes on.
   if (enrolment.hasAccessFile !== hasAccessFile)
     throw shardsRefused('all groups need the same access file; start its replicas with the same --access');

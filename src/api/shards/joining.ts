@@ -62,9 +62,8 @@ export class Joining {
     const [address = '', ...others] = peerAddresses;
     if (others.length > 0) throw invalidArgument('BAD_REQUEST', 'only one cluster can replace a group');
     const { local } = this.group;
-    // An earlier state version cannot end the moves of a lost group.
-    const { hasVacantGroups } = local.options.state.version;
-    const problem = replacementProblem(hasVacantGroups ? { ...this.#map, moves: [] } : this.#map, number);
+    // The moves of the lost group are ended below.
+    const problem = replacementProblem({ ...this.#map, moves: [] }, number);
     const lost = groupOf(this.#map, number);
     if (problem !== undefined || lost === undefined) throw shardsRefused(problem ?? '');
     const reclaim = (): Reclaim => ({
@@ -80,7 +79,7 @@ export class Joining {
     const silence = new Silence(this.router, lost);
     try {
       if (!isVacant(lost)) await silence.untilLost();
-      const replaced = hasVacantGroups ? await this.#withoutMoves(lost) : lost;
+      const replaced = await this.#withoutMoves(lost);
       const step = reclaim();
       const { group: successor } = await this.#enrol(address, false, step);
       // Deleting the keys of a large store takes minutes, in which the group can return.
@@ -115,8 +114,7 @@ export class Joining {
 
   async #install($case: 'replace' | 'vacate', before: Group, successor: Group): Promise<void> {
     const { local } = this.group;
-    // Replicas of earlier releases would ignore this field.
-    const lostClusterId = local.options.state.version.hasOrigins ? before.clusterId : undefined;
+    const lostClusterId = before.clusterId;
     const kind = { $case, value: { ...successor, number: before.number } };
     await local.apply({ kind: { $case: 'change', value: { root: undefined, kind, lostClusterId } } });
     await this.router.publish();

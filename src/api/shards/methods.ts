@@ -16,7 +16,7 @@ import { mapCommand, shardsRefused } from '../../replica/shards/local-group.js';
 import { requestedCluster } from '../../rpc/metadata.js';
 import { fromBinaryString, toBinaryString } from '../../runtime/bytes.js';
 import { isClosed } from '../../state/administration.js';
-import { notUpgraded, onlyGroup } from '../../state/shards/commands.js';
+import { onlyGroup } from '../../state/shards/commands.js';
 import { ownerOf } from '../../state/shards/holdings.js';
 import { mapAt, mapOf } from '../../state/shards/map-versions.js';
 import { movingShards, rootGroup } from '../../state/shards/map.js';
@@ -81,8 +81,7 @@ class ShardApi {
   async join(request: JoinRequest, context: MethodContext): Promise<JoinResponse> {
     const { peerAddresses, replaces } = request;
     await this.#catchUp(context, false);
-    const { version, administration } = this.group.local.options.state;
-    if (!version.hasShards) throw shardsRefused(notUpgraded);
+    const { administration } = this.group.local.options.state;
     if (isClosed(administration)) throw closedToClients(administration);
     if (peerAddresses.length === 0) throw invalidArgument('BAD_REQUEST', 'no peer address is given');
     const joining = new Joining(this.group, this.queries.router, (groups) =>

@@ -94,7 +94,7 @@ export class Standing {
     if (local.isReplaced) settings.logger.error('group-replaced', replacedText);
   }
 
-  /** These are the steps of a move that no map orders, so every state version with shards applies them. */
+  /** These are the steps of a move that no map orders. */
   #release({ start, end }: Span): Promise<unknown>[] {
     const { local } = this;
     const move = { number: lastMoveNumber, start, end, source: local.number, target: rootGroup };

@@ -30,9 +30,7 @@ export async function searchOwnTrail(
   signal: CancelSignal,
 ): Promise<Uint8Array> {
   if (trail === undefined) return new Uint8Array();
-  const view = await frontend.read(false, { signal });
-  if (!view.isAvailable) return new Uint8Array();
-  const { revision } = view;
+  const { revision } = await frontend.read(false, { signal });
   if (query.$case === 'trailChanges')
     return ListChangesResponse.encode(await trail.listChanges(query.value, revision)).finish();
   return FindRevisionResponse.encode(await trail.findRevision(query.value.timeMs, revision)).finish();

@@ -24,15 +24,13 @@ interface Description {
 }
 
 export interface MembershipChangesOptions {
-  /** Undefined as long as the cluster cannot change its members (R14). */
-  readonly membership: () => Membership | undefined;
+  readonly membership: () => Membership;
   readonly registry: Pick<PeerRegistry, 'me' | 'incarnation' | 'addressOf'> & {
     readonly watermarks: Pick<TruncationWatermarks, 'throughOf'>;
   };
-  /** Undefined if this replica has only an address, and as long as the state cannot hold URLs (R14). */
-  readonly peerUrls?: () => PeerUrlSettings | undefined;
-  /** Empty as long as the state cannot hold it (R14). */
-  readonly description?: () => Description;
+  /** Undefined if this replica has only an address. */
+  readonly peerUrls?: PeerUrlSettings | undefined;
+  readonly description?: Description;
   readonly log: Pick<ReplicatedLog<unknown>, 'applied' | 'fillThrough'>;
   /** Emits after each applied slot. Slots that change nothing of the members can be left out while `isIdle` is true. */
   readonly stateChanged: Listeners<[]>;
@@ -55,7 +53,7 @@ type Step =
  * (R18). Also registers the directory and the address of this replica.
  */
 export class MembershipChanges {
-  /** Whether nothing is to be done until the membership or the state version changes. */
+  /** Whether nothing is to be done until the membership changes. */
   isIdle = false;
   readonly #options: MembershipChangesOptions;
   #timer: { readonly dueMs: number; readonly timer: Timer } | undefined;
@@ -121,14 +119,13 @@ export class MembershipChanges {
   get #nextStep(): Step | undefined {
     const { registry, log } = this.#options;
     const membership = this.#options.membership();
-    if (membership === undefined) return undefined;
     const registration = registrationOf(
       membership,
       registry.me,
       registry.incarnation,
       registry.addressOf(registry.me),
-      this.#options.peerUrls?.(),
-      this.#options.description?.() ?? {},
+      this.#options.peerUrls,
+      this.#options.description ?? {},
     );
     if (registration !== undefined) return registration;
     if (isSettled(membership)) return undefined;

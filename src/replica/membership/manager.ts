@@ -93,7 +93,6 @@ export class MembershipManager {
       registry,
       membership: () => state.membership,
       checkOpen: () => options.phase.checkOpen(),
-      storesListings: () => state.version.hasListings,
       isProtected: () => {
         const { auth, source } = state.administration;
         // The state has no mark of an access file before state version 18, nor in the first moments of a cluster.
@@ -113,9 +112,9 @@ export class MembershipManager {
     });
     this.#changes = new MembershipChanges({
       ...options,
-      membership: () => (state.version.hasMembership ? state.membership : undefined),
-      peerUrls: () => (state.version.hasPeerUrls ? settings.peerUrls : undefined),
-      description: () => (state.version.hasListings ? settings : {}),
+      membership: () => state.membership,
+      peerUrls: settings.peerUrls,
+      description: settings,
       stateChanged: this.#mayNeedStep,
       propose: (command) => propose(command, closing),
     });
@@ -127,10 +126,8 @@ export class MembershipManager {
       logger: settings.logger,
     });
     this.#follow();
-    let { version } = state;
     state.changed.add(() => {
-      if (state.membership === this.#followed && state.version === version && this.#changes.isIdle) return;
-      ({ version } = state);
+      if (state.membership === this.#followed && this.#changes.isIdle) return;
       this.#follow();
       this.#mayNeedStep.emit();
     });

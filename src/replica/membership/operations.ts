@@ -43,7 +43,6 @@ export interface VoterChange {
 export interface MemberOperationsOptions extends CompletionOptions {
   /** @throws CallError while the replica is closed for an upgrade */
   readonly checkOpen: () => void;
-  readonly storesListings: () => boolean;
   /** Whether clients need credentials for the data. */
   readonly isProtected: () => boolean;
   readonly propose: (command: MemberCommand, signal: CancelSignal, caller?: Caller) => Promise<Result>;
@@ -74,8 +73,7 @@ interface CheckedTerms extends JoinTerms {
 }
 
 const refusalTexts: Record<MemberRefusal, string> = {
-  'not-available':
-    'members cannot change until all replicas are upgraded and run without --hold-state-version',
+  'not-available': 'the state version of the cluster has no changes of members',
   removed: 'this replica was removed from the cluster; start it with an empty data directory',
   'other-directory': 'this id or this directory belongs to another replica',
   'address-in-use': 'this address is in use by another member',
@@ -163,11 +161,11 @@ export class MemberOperations {
     signal: CancelSignal,
     terms: CheckedTerms = {},
   ): Promise<JoinedCluster> {
-    const { identity, registry, storesListings } = this.#options;
+    const { identity, registry } = this.#options;
     this.#options.checkOpen();
     // With the id, the command fails if the reservation is removed or taken meanwhile.
     const id = await this.#reservedId(directory, address, terms, signal);
-    const listing = storesListings() ? terms.listing : undefined;
+    const { listing } = terms;
     const result = await this.#propose(
       { kind: 'register', id, directory, address, ...(listing && { listing }) },
       signal,

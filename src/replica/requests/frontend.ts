@@ -47,8 +47,8 @@ type Write = Extract<Proposal, { readonly kind: 'write' }>;
 export interface KeyValueFrontendOptions extends RequestQueueOptions {
   readonly log: ProposableLog;
   readonly parameters: SessionParameters;
-  /** See `StateVersion`. Default: never. */
-  readonly numbersBatches?: () => boolean;
+  /** See `ServerSessionOptions`. */
+  readonly sharesSequences?: boolean;
   /** How the next Get becomes linearizable: by a read barrier or by a log entry. */
   readonly reads: () => ReadPath;
   /** Reads a text from the local state. */
@@ -296,7 +296,7 @@ export class KeyValueFrontend implements Frontend {
   #named(write: Write['write'], requestId: string): Write['write'] {
     const problem = requestIdProblem(requestId);
     if (problem !== undefined) throw invalidArgument('BAD_REQUEST', problem);
-    // Request ids are remembered from the state version on that has the versioned store.
+    // The backup of primary-backup receives results, from which it could not record the id.
     if (!this.#options.view().isAvailable) throw notRemembered();
     return { ...write, requestId };
   }

@@ -22,8 +22,8 @@ import { sessionlessWriteError } from './call-errors.js';
 export interface ServerSessionOptions {
   readonly log: Pick<ReplicatedLog<Result>, 'propose'>;
   readonly parameters: SessionParameters;
-  /** See `StateVersion`. Default: never. */
-  readonly numbersBatches?: () => boolean;
+  /** Whether the writes of a batch share one sequence number. Default false, for `primary-backup`. */
+  readonly sharesSequences?: boolean;
   readonly random: Random;
   /** Aborts when the server closes, and stops attempts to open a session. */
   readonly closing: CancelSignal;
@@ -40,16 +40,16 @@ const callOverheadBytes = 1024;
  * The session for the writes of clients without one. A batch can be decided in two slots, and its writes must run only once (R9). Each
  * batch therefore takes a sequence number of this session, which the first of these writes carries.
  *
- * Before state version 11, each write needs its own number. Writes beyond the window of the session then wait, in the order of arrival.
+ * With `primary-backup`, each write needs its own number. Writes beyond the window of the session then wait, in the order of arrival.
  */
 export class ServerSession {
   readonly #log: ServerSessionOptions['log'];
   readonly #session: ClientSession;
-  readonly #numbersBatches: () => boolean;
+  readonly #sharesSequences: boolean;
   #waitingBytes = 0;
 
-  constructor({ log, parameters, numbersBatches = () => false, random, closing }: ServerSessionOptions) {
-    this.#numbersBatches = numbersBatches;
+  constructor({ log, parameters, sharesSequences = false, random, closing }: ServerSessionOptions) {
+    this.#sharesSequences = sharesSequences;
     this.#log = log;
     const open = async () => {
       const result = await log
@@ -74,7 +74,7 @@ export class ServerSession {
     for (;;) {
       const session = this.#session.opened ?? (await this.#opened(write, signal));
       const { window } = session;
-      const sharesSequence = this.#numbersBatches();
+      const sharesSequence = this.#sharesSequences;
       let sequence = sharesSequence
         ? undefined
         : (window.take() ?? (await this.#nextSequence(session, write, signal)));
@@ -101,7 +101,7 @@ export class ServerSession {
       if (result.kind !== 'refused') return result;
       // This is the result of the first copy in the log. These refusals hold for all later ones too, so a retry cannot run twice.
       const hasEnded = result.refusal === 'expired' || result.refusal === 'never-issued';
-      const isOvertaken = result.refusal === 'already-acknowledged' && this.#numbersBatches();
+      const isOvertaken = result.refusal === 'already-acknowledged' && sharesSequence;
       if (!hasEnded && !isOvertaken) return result;
       if (hasEnded && sequence !== undefined) this.#session.invalidate(session);
     }

@@ -32,7 +32,7 @@ import { shardCommandProblem } from '../../state/shards/command-check.js';
 import { needsKeptRequests } from '../../state/shards/pieces.js';
 import { notUpgraded } from '../../state/shards/commands.js';
 import { backupProblem, lastMoveNumber } from '../../state/shards/holdings.js';
-import { isVacant, rootGroup } from '../../state/shards/map.js';
+import { rootGroup } from '../../state/shards/map.js';
 import { PieceReader, type NextPiece } from '../../state/shards/pieces.js';
 import { neededBytesOf, spareBytesOf } from '../../state/shards/room.js';
 import { invalidArgument, logCallError } from '../requests/call-errors.js';
@@ -155,7 +155,7 @@ export class LocalGroup {
     const { limits, versions } = this.options.state;
     return {
       group: this.number,
-      quotaBytes: limits?.quotaBytes ?? 0,
+      quotaBytes: limits.quotaBytes,
       usedBytes: usedBytes(versions),
       liveBytes: neededBytesOf(versions.keyCount, versions.liveBytes),
     };
@@ -214,11 +214,6 @@ export class LocalGroup {
     const { state, log, settings, closing } = this.options;
     const problem = parseField(() => shardCommandProblem(command));
     if (problem !== undefined) throw invalidArgument('BAD_REQUEST', problem);
-    // Replicas of earlier releases would not store such a map.
-    const hasVacancy =
-      command.kind?.$case === 'copy' && command.kind.value.map?.groups.some(isVacant) === true;
-    if (!state.version.hasShards || (hasVacancy && !state.version.hasVacantGroups))
-      throw shardsRefused(notUpgraded);
     const piece = command.kind?.$case === 'step' ? command.kind.value.piece : undefined;
     if (!state.version.keepsRequests && piece !== undefined && needsKeptRequests(piece))
       throw shardsRefused(notUpgraded);

@@ -69,10 +69,9 @@ function serverMetrics(status: ReplicaStatus, { calls, peers }: EtcdMetricSource
 
 function storeMetrics({ keyCount }: ReplicaStatus, sources: EtcdMetricSources): Family[] {
   const { replica, times, commits, watches, disk } = sources;
-  const view = replica.view();
-  const store = view.isAvailable ? view : undefined;
+  const store = replica.voting?.view();
   const quotaBytes = replica.space.limits?.quotaBytes ?? 0;
-  const { totalBytes, inUseBytes } = databaseSize(view, quotaBytes);
+  const { totalBytes, inUseBytes } = databaseSize(replica.view(), quotaBytes);
   // The alerts divide by the quota, so the place of the store stands in for a missing one.
   const capacityBytes = store?.history.hasStateFile ? disk?.sizeBytes : getHeapStatistics().heap_size_limit;
   return [

@@ -42,7 +42,7 @@ export async function metricsPage(
     ...queueMetrics(sources.replica.queue, labelOf),
     ...trailMetrics(trail),
     ...clusterMetrics(status),
-    ...stateMetrics(status, view.isAvailable ? view : undefined, sources.watches),
+    ...stateMetrics(status, sources.replica.voting && view, sources.watches),
     ...quotaMetrics(sources.replica.space, view),
     ...prefixQuotaMetrics(group?.options.state, labelOf),
     ...diskMetrics(status, sources),

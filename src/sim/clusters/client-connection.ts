@@ -43,7 +43,7 @@ function connection(ends: ClientEnds, prefersEtcd: boolean, headers = {}): Repli
     async (request: Request, context) => {
       const { table, replica } = ends.api();
       const ofEtcd =
-        prefersEtcd && replica.view().isAvailable ? executeWithEtcd(table, request, context) : undefined;
+        prefersEtcd && replica.voting !== undefined ? executeWithEtcd(table, request, context) : undefined;
       const result = await (ofEtcd ?? execute(table, request, context));
       return { result, leader: replica.leaderAddress };
     },

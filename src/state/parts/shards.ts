@@ -32,7 +32,7 @@ export const shardsPart: Part<'shard'> = {
       *apply({ state, budget }, { command }) {
         const { version, requests, admits } = state;
         const store = state.store.versions;
-        if (!version.hasShards) return { kind: 'sharded', result: { ...noResult, problem: notUpgraded } };
+        if (!version.allowsShards) return { kind: 'sharded', result: { ...noResult, problem: notUpgraded } };
         const lengthenHistory = (): void => store.raiseHistoryLimit(state.usedHistoryLimitBytes);
         // A move that does not fit must not raise the alarm.
         const hasRoom: Admission = (entries, bytes) => {

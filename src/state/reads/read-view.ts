@@ -66,20 +66,7 @@ export interface ViewSource {
   /** The history is short until the first transaction is applied; see `usedHistoryLimitBytes`. */
   readonly hasShortHistory: boolean;
   readonly administration?: Administration;
-  readonly version?: Pick<
-    StateVersion,
-    | 'hasVersionedStore'
-    | 'hasAdministration'
-    | 'fencesRenewals'
-    | 'hasOwners'
-    | 'defersDeletions'
-    | 'erasesMovedKeys'
-    | 'hasChangeovers'
-    | 'recordsProtection'
-    | 'rewritesClaims'
-    | 'watchesFences'
-    | 'keepsRoutes'
-  >;
+  readonly version?: Pick<StateVersion, 'hasVersionedStore' | 'recordsProtection' | 'keepsRoutes'>;
 }
 
 /**
@@ -118,42 +105,14 @@ export class ReadView {
     return this.source !== undefined && this.source.version?.hasVersionedStore !== false;
   }
 
-  /** Whether the state version has users and imports. */
-  get hasAdministration(): boolean {
-    return this.source?.version?.hasAdministration === true;
-  }
-
-  /** See `StateVersion`. */
-  get fencesRenewals(): boolean {
-    return this.source?.version?.fencesRenewals === true;
-  }
-
-  /** See `StateVersion`. */
-  get hasOwners(): boolean {
-    return this.source?.version?.hasOwners === true;
-  }
-
   /** See `StateVersion`. */
   get keepsRoutes(): boolean {
     return this.source?.version?.keepsRoutes === true;
   }
 
-  get watchesFences(): boolean {
-    return this.source?.version?.watchesFences === true;
-  }
-
   /** See `StateVersion`. */
   get recordsProtection(): boolean {
     return this.source?.version?.recordsProtection === true;
-  }
-
-  get hasChangeovers(): boolean {
-    return this.source?.version?.hasChangeovers === true;
-  }
-
-  /** See `StateVersion`. */
-  get rewritesClaims(): boolean {
-    return this.source?.version?.rewritesClaims === true;
   }
 
   /** The current one, because it has no history. */
@@ -294,7 +253,7 @@ export class ReadView {
    */
   memoryCheck(transaction: Transaction, revealsKeys = true): (() => Promise<void>) | undefined {
     if (!readsRanges(transaction)) return undefined;
-    const isDeferred = isLoneDeletion(transaction) && this.source?.version?.defersDeletions === true;
+    const isDeferred = isLoneDeletion(transaction);
     if (isDeferred && !revealsKeys) return undefined;
     const { liveBytes = 0, keyCount = 0 } = this.source?.versions ?? {};
     const memory = this.requestMemory();
@@ -468,7 +427,6 @@ export class ReadView {
     const { sharding } = this.administration;
     return (
       sharding !== undefined &&
-      this.source?.version?.erasesMovedKeys === true &&
       revision < this.#pin().backend.purgeRevision &&
       !servesTransaction(sharding, transaction)
     );

@@ -40,7 +40,7 @@ export const rulesOf = (number: number) => ({
   /** A large state moves to a state file, which earlier releases cannot open, and the first compaction lifts the limit of the history. */
   hasLargeStores: number >= 8,
   /** Keys can be divided among groups, and a request id is recorded with its key. */
-  hasShards: number >= 9,
+  allowsShards: number >= 9,
   /** `synod etcd` keeps its files below `member/`, where earlier releases do not look for them. */
   hasMemberDirectory: number >= 10,
   /** A permission with an empty key does not allow a logged write to use the keys of a lease. */

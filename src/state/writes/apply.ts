@@ -212,7 +212,7 @@ function recordRequest(
   const { version, requests, administration, options } = state;
   // Most clusters never have shards, and keys would take half of their table.
   const needsKey = !version.keepsRequests || administration.sharding !== undefined;
-  const firstKey = needsKey ? (version.hasShards ? firstKeyOf(operation) : undefined) : '';
+  const firstKey = needsKey ? (version.allowsShards ? firstKeyOf(operation) : undefined) : '';
   const key = firstKey === undefined ? undefined : beginningOf(firstKey, borderLimitBytes);
   if (version.keepsRequests)
     requests.keep(

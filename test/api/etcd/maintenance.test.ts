@@ -8,6 +8,7 @@ import type { ReplicaStatus } from '../../../src/replica/status.js';
 import { seededRandom } from '../../../src/runtime/random.js';
 import { CallError } from '../../../src/rpc/call-error.js';
 import { untilCompacted } from '../../../src/state/mvcc/history.js';
+import { newLimits } from '../../../src/state/quotas/quota.js';
 import { restored } from '../../state/mvcc/restored.js';
 import { rejection } from '../../support/rejection.js';
 import { seed } from '../../support/run-settings.js';
@@ -22,10 +23,11 @@ const inMemory = {
 
 describe('the Maintenance service', () => {
   let store: WatchedStore;
+  let proposed: boolean[];
   const apiWith = (changes: object = {}): MaintenanceApi =>
     new MaintenanceApi({
       identity: store.identity,
-      space: { limits: undefined, members: [1, 2, 3], fullDisks: [2] },
+      space: { limits: newLimits, members: [1, 2, 3], fullDisks: [2] },
       serving: false,
       stateFile: undefined,
       handover: { moveTo: () => Promise.resolve(false) },
@@ -36,6 +38,7 @@ describe('the Maintenance service', () => {
 
   beforeEach(() => {
     store = new WatchedStore();
+    proposed = [];
   });
 
   it('reports a size above 0 for an empty store, because etcdctl divides by it', () => {
@@ -64,7 +67,7 @@ describe('the Maintenance service', () => {
       {
         checkAdmin: (what) => new Rights(() => ({ name: 'a', isAdmin }) as User).checkMethod(what, 'admin'),
         barrier: () => expect.fail('a barrier without a majority'),
-        setAlarm: () => expect.fail('a command that earlier releases do not know'),
+        setAlarm: ({ isActive }) => Promise.resolve(void proposed.push(isActive)),
       },
     );
 
@@ -73,11 +76,12 @@ describe('the Maintenance service', () => {
     expect(alarms).to.deep.equal([{ memberID: memberNumber('c', 2), alarm: AlarmType.NOSPACE }]);
   });
 
-  it('lets only root raise and clear alarms, and proposes neither before state version 6', async () => {
+  it('lets only root raise and clear alarms, and proposes no end of an alarm that is not active', async () => {
     for (const action of [AlarmAction.ACTIVATE, AlarmAction.DEACTIVATE])
       expect((await rejection(alarm(action, false), CallError)).code).to.equal('PERMISSION_DENIED');
-    expect((await rejection(alarm(AlarmAction.ACTIVATE, true), CallError)).code).to.equal('UNIMPLEMENTED');
     expect((await alarm(AlarmAction.DEACTIVATE, true)).alarms).to.deep.equal([]);
+    await alarm(AlarmAction.ACTIVATE, true);
+    expect(proposed).to.deep.equal([true]);
   });
 
   it('reports a learner, but not a voter that is leaving', () => {

@@ -74,12 +74,6 @@ export const batchMutants: readonly Mutant[] = [
     edits: [{ file: 'state/writes/apply.js', find: '&& version.numbersBatches', replace: '' }],
   },
   {
-    name: 'batch-session-proposed-early',
-    rule: 'R14: a replica proposes only what the active state version has',
-    engine: 'omnipaxos',
-    edits: [{ file: 'replica/wiring.js', find: 'state.version.numbersBatches', replace: 'true' }],
-  },
-  {
     name: 'batch-session-in-identity',
     rule: 'R8: the copies of a named write are equal in any batch',
     engine: 'omnipaxos',

@@ -41,7 +41,7 @@ class Batches {
             : submit(this.queue, proposed, () => undefined),
       },
       parameters,
-      numbersBatches: () => this.state.version.numbersBatches,
+      sharesSequences: this.state.version.numbersBatches,
       random: seededRandom(1),
       closing: new Cancellation(),
     });
@@ -162,10 +162,12 @@ describe('writes without a session', () => {
     const first = batches.write(write);
     batches.decide(await batches.take());
     batches.apply([encodeCommand({ kind: 'raise-version', stateVersion: 11 })]);
-    const second = batches.write(write);
-    const batch = await batches.take();
+    const upgraded = new Batches();
+    upgraded.state = batches.state;
+    const second = upgraded.write(write);
+    const batch = await upgraded.take();
     expect(batches.state.recordedResult(batch[0]!.command)).to.deep.equal(await first);
-    batches.decide(batch);
+    upgraded.decide(batch);
     expect(await second).to.deep.equal(await first);
   });
 

@@ -52,9 +52,9 @@ describe('the keys that a move leaves behind', () => {
     const [before, { compactRevision }] = [historyOfRest(), pair.store];
     pair.apply({ kind: 'set-limits', quotaBytes: 500_000, historyBytes: 1, isDefault: false });
     pair.run(transaction(putting('more', '')));
-    expect(pair.state.limits!.isFull).to.equal(true);
+    expect(pair.state.limits.isFull).to.equal(true);
     drop();
-    expect([pair.store.versionCount, pair.state.limits!.isFull]).to.deep.equal([42, false]);
+    expect([pair.store.versionCount, pair.state.limits.isFull]).to.deep.equal([42, false]);
     expect(usedBytes(pair.store)).to.be.below(10_000);
     const steps = [
       () => pair.restart(),

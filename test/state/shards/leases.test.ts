@@ -103,7 +103,7 @@ describe('a lease with keys in another group', () => {
   it('is not adopted beyond the quota, unless its copy exists', () => {
     two.apply(two.appending('a0'));
     leaveRoom(entryBytes - 1);
-    expect([adopt().isFull, two.store.leases.size, two.state.limits!.isFull]).to.deep.equal([true, 0, true]);
+    expect([adopt().isFull, two.store.leases.size, two.state.limits.isFull]).to.deep.equal([true, 0, true]);
     leaveRoom(3 * entryBytes);
     adopt();
     leaveRoom(0);
