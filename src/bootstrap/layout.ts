@@ -1,6 +1,5 @@
 // Where a data directory keeps the files of its replica. `synod serve` puts them at the top. etcd's runbooks take `member/` for
-// the state, and remove, copy and replace it, so `synod etcd` keeps them there, and ignores what lies beside it. Earlier releases
-// look only at the top, so the files stay there until the state version excludes these releases.
+// the state, and remove, copy and replace it, so `synod etcd` keeps them there, and ignores what lies beside it.
 //
 // The files change their place in three steps: a temporary directory gets a hard link to each of them, one rename publishes it, and
 // the old names are removed. After a crash at any point, one place has all the files, and its content alone shows which.
@@ -17,7 +16,6 @@ import {
   type DirectoryLock,
 } from '../nodejs/directory-lock.js';
 import { codeOf, nodeDisk, syncNodeDirectory } from '../nodejs/disk.js';
-import { MovableDisk } from '../nodejs/movable-disk.js';
 import {
   DirectoryMismatch,
   identityFile,
@@ -160,22 +158,17 @@ const removeFolder = (path: string): Promise<void> => rm(path, { recursive: true
 
 /** The files of a replica, locked by this process. */
 export class ReplicaFiles {
-  readonly disk: Disk;
-  /** Undefined if the files will stay where they are. */
-  #movable: MovableDisk | undefined;
   #path: string;
   readonly #locks: DirectoryLock[];
 
   private constructor(
     private readonly dataDirectory: string,
-    layout: Layout,
+    private readonly layout: Layout,
     { path, lock }: { readonly path: string; readonly lock: DirectoryLock },
     private readonly trace: (event: string) => void,
   ) {
     this.#path = path;
     this.#locks = [lock];
-    if (layout === 'etcd' && path === dataDirectory) this.#movable = new MovableDisk(path, isReplicaFile);
-    this.disk = this.#movable ?? nodeDisk(resolve(path));
   }
 
   /**
@@ -209,7 +202,13 @@ export class ReplicaFiles {
 
   /** Whether the files belong below `member/`, and are not there yet. */
   get awaitsMove(): boolean {
-    return this.#movable !== undefined;
+    return this.layout === 'etcd' && this.#path === this.dataDirectory;
+  }
+
+  /** The files at their present place. Beside `member/`, other programs may keep theirs. */
+  get disk(): Disk {
+    const disk = nodeDisk(resolve(this.#path));
+    return this.awaitsMove ? { ...disk, list: async () => (await disk.list()).filter(isReplicaFile) } : disk;
   }
 
   /** Whether the data directory has files of etcd too, which only the layout `plain` tolerates, and not at a first start. */
@@ -222,29 +221,23 @@ export class ReplicaFiles {
   }
 
   /**
-   * Moves the files below `member/`, also while they are in use.
+   * Moves the files below `member/`, if they belong there. No file may be open.
    * @throws UnusableDirectory if they are still usable at the top; StorageFailure if the replica must stop
    */
   async moveBelowMember(): Promise<void> {
     const { dataDirectory } = this;
-    let refusal: Error | undefined;
-    await this.#movable?.move(async () => {
-      try {
-        await this.#publishMember();
-      } catch (error) {
-        refusal = unusableDirectory(dataDirectory, error);
-        return dataDirectory;
-      }
-      this.#path = join(dataDirectory, memberFolder);
-      this.#movable = undefined;
-      await wrapErrors(`the move to ${this.#path}`, async () => {
-        await syncNodeDirectory(dataDirectory);
-        await this.#removeOldNames();
-        await removeLock(dataDirectory);
-      });
-      return this.#path;
+    if (!this.awaitsMove) return;
+    try {
+      await this.#publishMember();
+    } catch (error) {
+      throw unusableDirectory(dataDirectory, error);
+    }
+    this.#path = join(dataDirectory, memberFolder);
+    await wrapErrors(`the move to ${this.#path}`, async () => {
+      await syncNodeDirectory(dataDirectory);
+      await this.#removeOldNames();
+      await removeLock(dataDirectory);
     });
-    if (refusal !== undefined) throw refusal;
   }
 
   /**

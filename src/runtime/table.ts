@@ -11,8 +11,8 @@ export interface Table {
   readonly fileBytes: number;
   /** The part of the file that holds no rows. Default: 0. */
   readonly unusedBytes?: number;
-  /** Where a real file is. A caller that moves the file between two commits sets it. */
-  path?: string;
+  /** Where a real file is. */
+  readonly path?: string;
   /** Names the lock file of the table, if it has one. */
   readonly lockSuffix?: string;
   /** Whether recent reads had to wait for the disk. */

@@ -1,46 +1,48 @@
-import { realClock } from '../nodejs/clock.js';
-import { UnusableDirectory } from '../nodejs/directory.js';
-import type { Replica } from '../replica/replica.js';
-import type { Logger } from '../runtime/logger.js';
-import { stateVersionOf } from '../state/versions.js';
+// The files of `synod etcd` belong below `member/`, but a release before state version 10 looks only at the top of the data directory.
+// A replica can still return to that release until its own log has reached that version, so the files move at the first start after that.
+
+import { engineNamed } from '../bootstrap/engines.js';
 import type { ReplicaFiles } from '../bootstrap/layout.js';
+import { UnusableDirectory } from '../nodejs/directory.js';
+import { readOnlyDisk } from '../nodejs/disk.js';
+import { identityFile } from '../replica/directory/identity.js';
+import { salvageState } from '../replica/directory/salvage.js';
+import { silentLogger, type Logger } from '../runtime/logger.js';
+import { StorageDamage } from '../storage/errors.js';
 
-const checkIntervalMs = 100;
-const retryMs = 60_000;
-
-/**
- * Moves the files of a running replica below `member/` once the state version excludes the releases that would not find them there.
- * The version rises after the last restart of an upgrade, so the next start may be months away. Never rejects.
- */
-export async function moveWhenRaised(
-  files: ReplicaFiles,
-  replica: Pick<Replica, 'status' | 'fail'>,
-  logger: Logger,
-  closing: AbortSignal,
-): Promise<void> {
+/** Moves the files below `member/` if they belong there and may move. No file may be open. @throws UnusableDirectory, StorageFailure */
+export async function placeFiles(files: ReplicaFiles, logger: Logger): Promise<void> {
   if (!files.awaitsMove) return;
-  const isRaised = (): boolean => stateVersionOf(replica.status().stateVersion).hasMemberDirectory;
-  if (!isRaised())
+  const names = await files.disk.list();
+  if (names.length === 0) return files.moveBelowMember();
+  if (!names.includes(identityFile) || !(await isRaised(files.path))) {
     logger.warn(
       'files-beside-member',
-      'the state is at the top of the data directory until the state version is raised; removing or copying member/ has no effect on it',
+      'the state is at the top of the data directory, so removing or copying member/ has no effect on it; restart this member once the cluster serves',
       { directory: files.path },
     );
-  while (!closing.aborted && !isRaised()) await realClock.sleep(checkIntervalMs, closing);
-  while (!closing.aborted) {
-    try {
-      await files.moveBelowMember();
-      logger.info('files-moved', 'moved the state below member/', { directory: files.path });
-      return;
-    } catch (error) {
-      if (!(error instanceof UnusableDirectory)) {
-        replica.fail(error);
-        return;
-      }
-      logger.warn('files-not-moved', 'cannot move the state below member/; will retry', {
-        error: error.message,
-      });
-    }
-    await realClock.sleep(retryMs, closing);
+    return;
+  }
+  try {
+    await files.moveBelowMember();
+    logger.info('files-moved', 'moved the state below member/', { directory: files.path });
+  } catch (error) {
+    if (!(error instanceof UnusableDirectory)) throw error;
+    logger.warn('files-not-moved', 'cannot move the state below member/; the next start tries again', {
+      error: error.message,
+    });
+  }
+}
+
+/** Applies the decided slots without a change to the directory. */
+async function isRaised(path: string): Promise<boolean> {
+  try {
+    const { state, close } = await salvageState(readOnlyDisk(path), engineNamed, silentLogger);
+    await close();
+    return state.version.hasMemberDirectory;
+  } catch (error) {
+    // The start that follows reports the damage, or repairs it.
+    if (error instanceof StorageDamage) return false;
+    throw error;
   }
 }

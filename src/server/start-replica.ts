@@ -21,13 +21,11 @@ import { derivedClusterId } from '../bootstrap/cluster-id.js';
 import { replicaConfig, type ReplicaConfig } from './config.js';
 import { routeOf } from './relay.js';
 import { defaultEngine, defaultTrailBytes } from '../bootstrap/defaults.js';
-import { withKnownAddresses } from './deprecated/single-address.js';
 import { engineNamed } from '../bootstrap/engines.js';
 import { refuseExposure } from './exposure.js';
 import { plainListeners } from './listeners.js';
 import { warnOfMissingFounders } from './founders.js';
 import { joinCluster, searchMembers } from './join.js';
-import { moveWhenRaised } from './member-move.js';
 import { OptionsError } from '../bootstrap/members.js';
 import { Node } from './node.js';
 import { checkNames, founderNames, joinerNames } from './option-names.js';
@@ -93,7 +91,6 @@ export async function runReplica(config: ReplicaConfig): Promise<VotingReplica> 
   const closing = new AbortController();
   let replica: Replica | undefined;
   let backingUp: Promise<void> | undefined;
-  let moving: Promise<void> | undefined;
   const storage = await storageFor(config, node, (error) => (replica?.fail ?? config.onFailure)(error));
   const dataPlace = (): DataPlace | undefined =>
     storage.files && {
@@ -106,7 +103,6 @@ export async function runReplica(config: ReplicaConfig): Promise<VotingReplica> 
     closing.abort();
     await node.close(() => replica?.close() ?? storage.directory?.log.close());
     await storage.directory?.stateFiles.close();
-    await moving;
     await storage.release();
     await trailDirectory?.release();
     await Promise.race([backingUp, sleep(backupsCloseLimitMs, undefined, { ref: false })]);
@@ -181,14 +177,12 @@ export async function runReplica(config: ReplicaConfig): Promise<VotingReplica> 
     replica.readProbe.start();
     await replica.listenForFormerPeers();
     if (cluster.kind === 'founder') void warnOfMissingFounders(replica, logger, closing.signal);
-    moving = storage.files && moveWhenRaised(storage.files, replica, logger, closing.signal);
     replica.phase.whenOpen(() => startDuties(opened.replica, allGroups));
     if (cluster.kind === 'joiner')
       void searchMembers(replica, { endpoints: cluster.endpoints, tls: node.tls.toPeerWith }, closing.signal);
     const advertised = registry.clientAddresses.get(registry.me);
     logger.info('listening', 'listening', { address, peerAddress, advertised, dataDirectory });
-    const reporter = config.listeners.shared ? withKnownAddresses(replica) : replica;
-    const running = runningReplica(storage.me, address, peerAddress, reporter, close);
+    const running = runningReplica(storage.me, address, peerAddress, replica, close);
     return Object.assign(running, { awaitsFounders: () => opened.replica.awaitsFounders });
   } catch (error) {
     await close();

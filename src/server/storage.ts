@@ -1,6 +1,5 @@
 import { diskSpace } from '../nodejs/disk-space.js';
 import { defaultSessionParameters, type SessionParameters } from '../state/limits.js';
-import { latestVersion, stateVersionOf, type StateVersion } from '../state/versions.js';
 import { realClock } from '../nodejs/clock.js';
 import { realRandom } from '../nodejs/random.js';
 import { recordForced } from '../replica/directory/forced.js';
@@ -9,12 +8,14 @@ import { storedIdentity, type DirectoryIdentity } from '../replica/directory/ide
 import type { JoinedCluster } from '../replica/membership/operations.js';
 import { incarnation, type Incarnation, type ReplicaId } from '../replicated-log/ids.js';
 import type { Member } from '../replicated-log/peer-registry.js';
+import { silentLogger, type Logger } from '../runtime/logger.js';
 import type { Disk } from '../storage/disk.js';
 import type { StorageFailure } from '../storage/errors.js';
 import { derivedClusterId } from '../bootstrap/cluster-id.js';
 import { defaultEngine } from '../bootstrap/defaults.js';
 import { ReplicaFiles, type Layout } from '../bootstrap/layout.js';
 import { checkFirstStart } from './first-start.js';
+import { placeFiles } from './member-move.js';
 
 export interface DirectoryOptions {
   /** Default: in memory. */
@@ -32,6 +33,7 @@ interface DirectoryAccess extends DirectoryOptions {
   /** Called at named points, for metrics and tests. */
   readonly trace?: (event: string) => void;
   readonly onDiskFailure: (error: StorageFailure) => void;
+  readonly logger?: Logger | undefined;
 }
 
 /** The identity of a cluster, as one of its initial members is given it. */
@@ -85,9 +87,9 @@ export async function openStorage(options: ClusterOptions & DirectoryAccess): Pr
     };
   }
   return await openLocked(options.dataDirectory, 'founder', options, async (files) => {
+    await placeFiles(files, options.logger ?? silentLogger);
     const { disk } = files;
     const engine = options.engine ?? (await storedIdentity(disk))?.engine ?? defaultEngine;
-    await placeIfNew(files, latestVersion);
     const directory = await openDataDirectory({
       ...directoryOptions(options, disk),
       expected: { engine, members, sessionParameters, replica: me, clusterId },
@@ -116,11 +118,11 @@ export async function openJoinedStorage(options: JoinedStorageOptions): Promise<
     return { ...joinedIdentity(cluster), ...inMemory(newDirectoryId), initialStateVersion };
   }
   return await openLocked(options.dataDirectory, 'joiner', options, async (files) => {
-    const { disk } = files;
-    const found = await storedIdentity(disk);
+    const found = await storedIdentity(files.disk);
     const directoryId = found?.directoryId ?? newDirectoryId;
     const cluster = await options.join(directoryId, found);
-    await placeIfNew(files, stateVersionOf(cluster.initialStateVersion));
+    await placeFiles(files, options.logger ?? silentLogger);
+    const { disk } = files;
     const joined = joinedIdentity(cluster);
     const { me, members, engine, sessionParameters, clusterId } = joined;
     const directory = await openDataDirectory({
@@ -157,12 +159,6 @@ const directoryOptions = ({ wrapDisk, onDiskFailure, trace, segmentBytes }: Dire
   ...(trace === undefined ? {} : { trace }),
   ...(segmentBytes === undefined ? {} : { segmentBytes }),
 });
-
-/** A cluster whose log begins with an earlier version may still return to a release that looks only at the top of the directory. */
-async function placeIfNew(files: ReplicaFiles, initial: StateVersion): Promise<void> {
-  if (files.awaitsMove && initial.hasMemberDirectory && (await files.disk.list()).length === 0)
-    await files.moveBelowMember();
-}
 
 /** Opens a directory while it is locked, which it stays until `release`. */
 async function openLocked<Opened extends { readonly directory: DataDirectory }>(

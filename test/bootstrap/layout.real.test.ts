@@ -67,8 +67,8 @@ describe('the place of the files in a data directory', () => {
   const read = async ({ address }: RunningReplica, key: string) =>
     (await callAt(address)(KVService.range, range(key))).kvs[0]?.value.toString();
 
-  /** Starts a replica in a directory as the last release without `member/` has created it. */
-  async function startHeld(options = {}) {
+  /** Creates a directory as the last release without `member/` did. */
+  async function createOld(): Promise<void> {
     const members = [{ id: replicaId(1), address: peers[0]! }];
     const identity = { engine: 'omnipaxos', members, sessionParameters: defaultSessionParameters };
     const { log } = await openDataDirectory({
@@ -77,7 +77,12 @@ describe('the place of the files in a data directory', () => {
       ...{ newClusterId: 'old', initialStateVersion: 9, fatal: () => undefined },
     });
     await log.close();
-    return start({ holdStateVersion: true, ...options });
+  }
+
+  /** The replica raises the state version while its files are at the top. */
+  async function startOld(options = {}) {
+    await createOld();
+    return start(options);
   }
 
   /** Returns a trace that copies the directory at each step, as a killed process would leave it. */
@@ -147,43 +152,41 @@ describe('the place of the files in a data directory', () => {
     expect(names(data)).to.deep.equal(['config', 'member']);
   });
 
-  it('stays at the top while the version is held, also for a new member, and changes under load when it rises', async () => {
+  it('stays at the top while the log is below state version 10, and changes at the first start after that', async () => {
     const large = { stateMemoryBytes: 64 * 1024 };
     const value = 'v'.repeat(16 * 1024);
-    const held = await startHeld(large);
+    const first = await startOld(large);
     let count = 0;
-    const writeNext = (replica: RunningReplica) => write(replica, `key-${count++}`, value);
-    while (!names(data).some((name) => /^state-\d+$/.test(name))) await writeNext(held);
+    while (!names(data).some((name) => /^state-\d+$/.test(name))) await write(first, `key-${count++}`, value);
+    await stop(first);
+    expect(names(data)).to.include('identity').and.not.include('member');
+    expect(events).to.include('files-beside-member').and.not.include('files-moved');
+
+    const second = await start(large);
+    expect(events).to.include('files-moved');
+    expect(names(data)).to.deep.equal(['member']);
+    expect(names(data, 'member')).to.include('.touch');
+    await rejection(ReplicaFiles.open(data, 'etcd'), DirectoryInUse);
+    for (let more = 0; more < 20; more += 1) await write(second, `key-${count++}`, value);
+    await stop(second);
+    expect(await save(data)).to.include({ keys: count });
+    expect(await read(await start(large), 'key-0')).to.equal(value);
+  });
+
+  it('is member/ for a new member of a cluster that began below state version 10', async () => {
+    await write(await startOld(), 'key');
     const joined = join(parent.path, 'joined');
     await mkdir(joined);
     await writeFile(join(joined, 'config'), '');
-    const joiner = { join: [peers[0]!], peerAddress: peers[1]!, dataDirectory: joined, ...large };
-    const second = await run({ ...joiner, holdStateVersion: true }, {});
-    await stop(held);
-    const first = await start(large);
-    for (let more = 0; more < 20; more += 1) await writeNext(first);
-    for (const directory of [data, joined])
-      expect(names(directory)).to.include('identity').and.not.include('member');
-    expect(events.filter((event) => event === 'files-beside-member')).to.have.length(3);
-
-    await stop(second);
-    const writing = (async () => {
-      while (events.filter((event) => event === 'files-moved').length < 2) await writeNext(first);
-      for (let more = 0; more < 40; more += 1) await writeNext(first);
-    })();
-    await Promise.all([run(joiner, {}), writing]);
-    await rejection(ReplicaFiles.open(data, 'etcd'), DirectoryInUse);
-    await stop(first);
-    expect([names(data), names(joined)]).to.deep.equal([['member'], ['config', 'member']]);
-    expect(names(data, 'member')).to.include('.touch');
-    expect(await save(data)).to.include({ keys: count });
-    expect(await read(await start(large), `key-${count - 1}`)).to.equal(value);
+    const second = await run({ join: [peers[0]!], peerAddress: peers[1]!, dataDirectory: joined }, {});
+    expect(names(joined)).to.deep.equal(['config', 'member']);
+    expect(await read(second, 'key')).to.equal('value');
   });
 
   it('has the whole state after a crash at each step of the move', async () => {
-    const held = await startHeld();
-    await write(held, 'key');
-    await stop(held);
+    const old = await startOld();
+    await write(old, 'key');
+    await stop(old);
     const [{ digest }, all] = [await save(data), await readOnlyDisk(data).list()];
     const { copies, trace } = crashes();
     const files = await ReplicaFiles.open(data, 'etcd', trace);
@@ -201,16 +204,16 @@ describe('the place of the files in a data directory', () => {
   });
 
   it('stays at the top, and the replica serves, if member/ cannot be created', async () => {
-    await stop(await startHeld());
+    await stop(await startOld());
     await mkdir(join(data, 'member', 'notes'), { recursive: true });
     const replica = await start();
-    await waitFor('the move fails', () => events.includes('files-not-moved'));
+    expect(events).to.include('files-not-moved');
     await write(replica, 'key');
     expect(names(data).filter((name) => name.startsWith('.'))).to.deep.equal([]);
   });
 
   it('is refused if there are two states, even of the same replica', async () => {
-    await stop(await startHeld());
+    await stop(await startOld());
     await rejection(newMemberDirectory(data), DirectoryMismatch);
     for (const name of await readOnlyDisk(data).list())
       await cp(join(data, name), join(data, 'member', name));
@@ -227,9 +230,9 @@ describe('the place of the files in a data directory', () => {
       (await storedIdentity(readOnlyDisk(await findState(directory, 'etcd'))))!.clusterId;
 
     it('has the old cluster or the new one after a crash at each step, and forces only once', async () => {
-      const held = await startHeld();
-      await write(held, 'key');
-      await stop(held);
+      const old = await startOld();
+      await write(old, 'key');
+      await stop(old);
       const { digest } = await save(data);
       const { copies, trace } = crashes();
       await force(data, trace);
@@ -269,9 +272,9 @@ describe('the place of the files in a data directory', () => {
     });
 
     it('changes nothing in a damaged directory', async () => {
-      const held = await startHeld();
-      await write(held, 'key');
-      await stop(held);
+      const old = await startOld();
+      await write(old, 'key');
+      await stop(old);
       await writeChecksummedFile(await openDirectory(data), 'suspect', { sinceSlot: 0 });
       const before = names(data);
       expect((await rejection(force(data), SnapshotError)).message).to.include('synod member salvage');

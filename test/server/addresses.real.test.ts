@@ -45,20 +45,17 @@ describe('the addresses of a replica', () => {
     expect(formatAddress(freePortBeside(parseAddress('unix:/tmp/peer')))).to.equal('127.0.0.1:0');
   });
 
-  it('are reported for a member that has sent none, if peer addresses serve clients', async () => {
+  it('are not reported for a member that has sent none', async () => {
     const [port] = await freePorts(1);
     const peers = [
       { id: 1, address: '127.0.0.1:0' },
       { id: 2, address: `127.0.0.1:${port}` },
     ];
-    for (const [options, expected] of [
-      [{}, `127.0.0.1:${port}`],
-      [{ listen: '127.0.0.1:0' }, undefined],
-    ] as const) {
+    for (const options of [{}, { listen: '127.0.0.1:0' }]) {
       const replica = await startReplica({ id: 1, peers, ...options });
       const reported = replica.status().peers.map(({ address }) => address);
       await replica.close();
-      expect(reported).to.deep.equal([replica.address, expected]);
+      expect(reported).to.deep.equal([replica.address, undefined]);
     }
   });
 

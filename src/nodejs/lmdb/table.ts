@@ -122,7 +122,7 @@ class LmdbTable implements Table {
   #readAhead: Promise<void> = Promise.resolve();
 
   constructor(
-    public path: string,
+    readonly path: string,
     mapping: Mapping,
     private readonly options: TableOptions & { readonly readOnly: boolean },
   ) {

@@ -50,8 +50,6 @@ export interface Engine {
   readonly slowMembers?: readonly SlowMemberStatus[];
   /** Whether the engine accepts client requests or can redirect them to the leader. */
   readonly isReady: boolean;
-  /** Whether it can only redirect them, because the leader runs an old release. */
-  readonly redirectsClients?: boolean;
   /** Why the engine does not vote; empty if it does. */
   readonly unavailableReason: string;
   /** Applies the recovered log. Called before the replica sends any message. */
