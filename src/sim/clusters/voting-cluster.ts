@@ -132,12 +132,13 @@ export class VotingCluster implements SimulatedCluster, Operator {
           const { enablesAuth, sentWrites } = this.#options;
           const api = new SimulatedApi(running.replica, process.clock, random, connect, enablesAuth);
           api.table.onRequest = sentWrites?.onRequest;
-          this.earlierWrites?.follow(running.replica, api);
           host.running = { ...running, process, api, isEarlier };
           // Without its directory, a replica begins with a state that the cluster never had.
           // The learner in its place can be the first to apply a change.
-          if (!machine.injectedFaults.has('lost-directory') || host.joined !== undefined)
+          if (!machine.injectedFaults.has('lost-directory') || host.joined !== undefined) {
             this.#period.follow(running.replica);
+            this.earlierWrites?.follow(running.replica, api);
+          }
           this.#options.group?.onStarted(running.replica, api.allGroups);
           host.checksUntilStateCheck = 0;
           running.replica.registry.clientAddresses.set(host.id, machine.host);
