@@ -36,6 +36,8 @@ const forClients = [
 ];
 const ofEtcd = [
   ...['KV', 'Watch', 'Lease', 'Maintenance', 'Cluster', 'Auth'].map((name) => `etcdserverpb.${name}`),
+  'synod.once.v1.KV',
+  'synod.once.v1.Lease',
   'synod.admin.v1.AccessService',
   'synod.admin.v1.ImportService',
   'synod.shard.v1.ShardService',
