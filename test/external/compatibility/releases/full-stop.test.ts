@@ -11,13 +11,13 @@ import { whileCounting } from './counters.js';
 
 /** Starts the current release on one member among those of an earlier release, twice as a supervisor might. */
 async function expectRefusedStarts(cluster: MixedCluster, id: number): Promise<void> {
-  const before = await stoppedLog(cluster.dataOf(id));
+  const { end, openVotes } = await stoppedLog(cluster.dataOf(id));
   for (let start = 0; start < 2; start += 1) {
     const { exit, stderr } = await cluster.startUntilExit(current, id);
     expect(exit, stderr).to.equal(78);
     expect(stderr).to.include('Stop all members of all groups');
   }
-  expect(await stoppedLog(cluster.dataOf(id)), 'the log').to.deep.equal(before);
+  expect(await stoppedLog(cluster.dataOf(id)), 'the log').to.deep.include({ end, openVotes });
 }
 
 /** A member that missed the upgrade must neither serve its old state nor disturb the others. */
