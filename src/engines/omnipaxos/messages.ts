@@ -1,5 +1,6 @@
 import type { Ballot } from '../../replicated-log/ballot.js';
 import type { ReplicaId, Slot } from '../../replicated-log/ids.js';
+import type { Quality } from './judge/rules.js';
 
 /**
  * Requests a heartbeat, once per round. A leader includes the number of its last message in this session, so that the
@@ -51,6 +52,8 @@ export interface ProbeReply {
   readonly number: number;
   /** Whether the sender leads, or follows a live leader that has not fallen silent. */
   readonly hearsLeader: boolean;
+  /** Of the sender's own links. */
+  readonly quality: Quality;
   readonly report: DelayReport;
   /** Responds to padding, and tests the other direction. */
   readonly padding?: Uint8Array;

@@ -26,6 +26,7 @@ import {
 } from '../../replicated-log/wire.js';
 import type { Codec } from '../../rpc/peer-method.js';
 import { errorMessage } from '../../runtime/errors.js';
+import { qualities } from './judge/rules.js';
 import type {
   Confirm,
   Confirmed,
@@ -51,9 +52,16 @@ const entriesToWire = ({ ballot, values }: { ballot: Ballot; values: readonly Ui
   values: values.map(bytesToWire),
 });
 
-const probeReplyToWire = ({ number, hearsLeader, report, padding }: ProbeReply): ProbeReplyMessage => ({
+const probeReplyToWire = ({
   number,
   hearsLeader,
+  quality,
+  report,
+  padding,
+}: ProbeReply): ProbeReplyMessage => ({
+  number,
+  hearsLeader,
+  linkQuality: qualities.indexOf(quality),
   slowIds: [...report.slow],
   promptIds: [...report.prompt],
   isStalling: report.cause !== 'network',
@@ -194,6 +202,7 @@ function probeReplyFromWire(message: ProbeReplyMessage): ProbeReply {
     kind: 'probe-reply',
     number: plausible('number', message.number),
     hearsLeader: message.hearsLeader,
+    quality: qualities[plausible('link quality', message.linkQuality)] ?? 'lossy',
     ...paddingFromWire(message),
     report: {
       slow: message.slowIds.map(replicaId),

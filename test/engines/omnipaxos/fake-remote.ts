@@ -90,7 +90,13 @@ export class FakeRemote {
         const report = { slow: [], prompt: [], cause: 'network' } as const;
         const { number } = message;
         if (answers.heartbeats)
-          this.send({ kind: 'probe-reply', number, hearsLeader: this.heartbeat.led, report });
+          this.send({
+            kind: 'probe-reply',
+            number,
+            hearsLeader: this.heartbeat.led,
+            quality: 'steady',
+            report,
+          });
         break;
       }
       case 'prepare':

@@ -115,15 +115,45 @@ describe('The judge of a follower', () => {
       ['lossy', 'silent', 30],
       ['lossy', 'disconnected', 30],
     ] as const)
-      it(`claims after ${timeouts} election timeouts with ${links} links and a ${how} leader`, () => {
+      it(`claims after ${timeouts} election timeouts with ${links} links, a steady peer and a ${how} leader`, () => {
         pasts[links]();
         loseLeader(how);
         // The last message of the leader came one tick before the first verdict.
         expect(script.timeoutsUntilClaim()).to.equal(Math.max(0, timeouts - 1));
       });
 
+    for (const links of ['unsteady', 'stalled', 'lossy'] as const)
+      it(`claims at once with ${links} links if the leader has closed its connection, and the peer has no better ones`, () => {
+        script.follower.quality = links;
+        pasts[links]();
+        expect(script.reply()?.quality).to.equal(links);
+        loseLeader('disconnected');
+        expect(script.timeoutsUntilClaim()).to.equal(0);
+      });
+
+    it('waits with lossy links if the connection to the leader has timed out, although the peer has no better ones', () => {
+      script.follower.quality = 'lossy';
+      pasts.lossy();
+      loseLeader('silent');
+      script.pass(8);
+      script.disconnect(leader);
+      expect(script.timeoutsUntilClaim()).to.be.within(15, 22);
+    });
+
+    it('claims with lossy links after a trial that began at the first late heartbeat, although they are narrow', () => {
+      pasts.lossy();
+      script.pass(40);
+      script.follower.delayMs = ofWidth(64);
+      script.isHeartbeatLate = true;
+      script.follower.hearsLeader = false;
+      script.pass(1);
+      script.silenceLeader();
+      expect(script.timeoutsUntilClaim()).to.be.below(4);
+    });
+
     /** Returns the election timeouts until a claim, while the leader is missing for 8 and back for some more, again and again. */
     const timeoutsWithReturns = (backTimeouts: number, isHeardByPeer: boolean): number => {
+      script.follower.delayMs = lateOneIn(20, 40);
       for (let count = 0; count < 280; count += 1) {
         const isBack = count % (8 + backTimeouts) >= 8;
         script.setLed(isBack);
@@ -186,6 +216,25 @@ describe('The judge of a follower', () => {
       slowDownLeader();
       script.follower.delayMs = (probe) => (probe.padding === undefined ? lateOneIn(400, 60)(probe) : 60);
       expect(script.timeoutsUntilClaim()).to.be.below(60);
+    });
+
+    /** The timers of all voters are late, and so is every third response. That of the leader takes a second. */
+    function overload(): void {
+      slowDownLeader('cpu');
+      script.process.timerDelayMs = 60;
+      script.leader.delayMs = () => 1000;
+      script.follower.delayMs = (probe) => (probe.padding === undefined ? lateOneIn(3, 30)(probe) : 1);
+    }
+
+    it('claims on overloaded machines if the leader has a backlog', () => {
+      overload();
+      expect(script.timeoutsUntilClaim()).to.be.below(200);
+    });
+
+    it('does not claim on overloaded machines if its own link is as narrow', () => {
+      overload();
+      script.follower.delayMs = ofWidth(250);
+      expect(script.timeoutsUntilClaim()).to.equal(Infinity);
     });
 
     it('does not claim if its own link is as narrow', () => {
@@ -310,6 +359,13 @@ describe('The judge of a follower', () => {
     script.follower.delayMs = () => 60;
     script.pass(50);
     expect(script.judge.areMostPrompt([follower, leader])).to.equal(true);
+  });
+
+  it('does not keep a narrow link full of padding while the heartbeats of a live leader are late', () => {
+    script.follower.delayMs = ofWidth(64);
+    script.isHeartbeatLate = true;
+    script.pass(30);
+    expect(script.follower.probes.filter(({ padding }) => padding !== undefined)).to.have.length(1);
   });
 
   it('sends no probes in an idle cluster without delays', () => {

@@ -1,5 +1,5 @@
 import { Judge } from '../../../src/engines/omnipaxos/judge/judge.js';
-import type { Verdict } from '../../../src/engines/omnipaxos/judge/rules.js';
+import type { Quality, Verdict } from '../../../src/engines/omnipaxos/judge/rules.js';
 import type { DelayReport, Probe, ProbeReply } from '../../../src/engines/omnipaxos/messages.js';
 import { replicaId, type ReplicaId } from '../../../src/replicated-log/ids.js';
 import { FakeClock } from '../../support/fake-clock.js';
@@ -14,6 +14,7 @@ class ScriptedPeer {
   /** Infinite for a probe that never returns, and holds up all later ones on its connection. */
   delayMs: (probe: Probe) => number = () => 1;
   hearsLeader = true;
+  quality: Quality = 'steady';
   report: DelayReport = { slow: [], prompt: [], cause: 'network' };
   isConnected = false;
   lastArrivalMs = 0;
@@ -35,6 +36,8 @@ export class ScriptedJudge {
   readonly judge: Judge;
   /** What the leader delivers in each election timeout. Without it, the cluster is idle. */
   entryBytes: number | undefined = 100;
+  /** Whether the leader owes a heartbeat, although no round ends without it. */
+  isHeartbeatLate = false;
   /** How late the timers of this process are, and the share of the time in which it computes. */
   readonly process = { timerDelayMs: 0, cpuShare: 0 };
 
@@ -45,7 +48,9 @@ export class ScriptedJudge {
       clock: { now: () => this.clock.now(), cpuMs: () => this.process.cpuShare * this.clock.now() },
       electionTimeoutMs: timeoutMs,
       owesHeartbeat: (id) =>
-        id === this.core.latestLeader && this.#peer(id).isConnected && !this.core.election.isLed,
+        id === this.core.latestLeader &&
+        this.#peer(id).isConnected &&
+        (this.isHeartbeatLate || !this.core.election.isLed),
       send: (to, message) => {
         if (message.kind === 'probe') this.#respond(to, message);
         else this.replies.push(message);
@@ -125,14 +130,14 @@ export class ScriptedJudge {
 
   #respond(id: ReplicaId, probe: Probe): void {
     const peer = this.#peer(id);
-    const { hearsLeader, report } = peer;
+    const { hearsLeader, quality, report } = peer;
     const nowMs = this.clock.now();
     peer.probes.push(probe);
     peer.lastArrivalMs = Math.max(peer.lastArrivalMs, nowMs + peer.delayMs(probe));
     if (peer.lastArrivalMs === Infinity) return;
     this.clock.timer(peer.lastArrivalMs - nowMs, () => {
       if (peer.isConnected)
-        this.judge.onMessage(id, { kind: 'probe-reply', number: probe.number, hearsLeader, report });
+        this.judge.onMessage(id, { kind: 'probe-reply', number: probe.number, hearsLeader, quality, report });
     });
   }
 }

@@ -65,6 +65,7 @@ const messages: Readonly<Record<Kind, fc.Arbitrary<Message>>> = {
     of('probe-reply', {
       number: count,
       hearsLeader: fc.boolean(),
+      quality: fc.constantFrom('steady', 'unsteady', 'stalled', 'lossy'),
       report: fc.record({ slow: ids, prompt: ids, cause: fc.constantFrom('load', 'cpu', 'network') }),
     }),
   ),
@@ -175,7 +176,7 @@ describe('the OmniPaxos wire format', () => {
         refused.add(`${sample.kind!.$case}.${name}`);
       }
     }
-    expect(refused).to.have.property('size', 30);
+    expect(refused).to.have.property('size', 31);
   });
 
   it('rejects invalid, implausible and missing ballots', () => {

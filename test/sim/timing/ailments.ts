@@ -42,6 +42,20 @@ export function throttle(cluster: SimulatedCluster, id: number, periodMs = 100):
   });
 }
 
+/** Stops a process again and again for up to 80 ms, as an overloaded machine does. It runs for about a third of the time. */
+export function preempt(cluster: SimulatedCluster, id: number): void {
+  const process = cluster.machine(id).process!;
+  const random = cluster.simulation.randomFor(`preemption ${id}`);
+  const stop = (): void => {
+    process.pause();
+    cluster.clock.timer(80 * random.between(0, 1) ** 2, () => {
+      process.resume();
+      cluster.clock.timer(random.between(0, 30), stop);
+    });
+  };
+  stop();
+}
+
 export const slowSyncs: Ailment = {
   name: 'takes 200 ms for each sync',
   begin: (cluster, id) => void (cluster.machine(id).adjustSyncMs = () => 200),

@@ -13,6 +13,7 @@ import {
   othersThan,
   packetLoss,
   packetLossAfterDelays,
+  preempt,
   repeat,
   slowSyncs,
   throttle,
@@ -111,6 +112,27 @@ for (const seed of seedsOfRun(3, 20))
       expect(leaders.filter((id) => id !== leader)).to.have.length.above(2);
     });
   });
+
+for (const seed of seedsOfRun(1, 10))
+  for (const voters of [3, 5])
+    describe(`${voters} voters whose followers have 2 Mbit/s (seed ${seed})`, () => {
+      it('replace a killed leader within half a second, although long entries have stalled all links', async () => {
+        const cluster = await healthyCluster(voters, seed);
+        const leader = cluster.proposer;
+        const followers = othersThan(cluster, leader);
+        for (const id of followers) narrowLink.begin(cluster, id);
+        const stop = putEvery(cluster, leader, 5000, 500_000);
+        await cluster.pass(9500);
+        stop();
+        // The kernel closes the connections of a killed process at once.
+        cluster.simulation.network.failureDetectionMs = () => 1;
+        cluster.crash(leader, 'kill');
+        await cluster.until(
+          () => followers.some((id) => cluster.replica(id).engine.leader?.replica === id),
+          500,
+        );
+      });
+    });
 
 /** Throttles the present leader under a light load, and returns the elections in that time. */
 async function throttleLeader(cluster: SimulatedCluster, durationMs: number): Promise<number> {
@@ -280,6 +302,21 @@ for (const seed of seedsOfRun(1, 3))
         expect([...causes]).to.deep.equal(['network']);
       });
 
+      it('is replaced on overloaded machines too: a leader with a narrow link', async () => {
+        const cluster = await healthyCluster(voters, seed);
+        const sick = cluster.proposer;
+        for (const id of cluster.ids) preempt(cluster, id);
+        const others = othersThan(cluster, sick);
+        const clients = new OpenLoopClients(cluster, others, narrowLink.putBytesPerSecond);
+        await cluster.pass(2000);
+        narrowLink.begin(cluster, sick);
+        await cluster.until(
+          () => others.some((id) => cluster.replica(id).engine.leader?.replica === id),
+          15_000,
+        );
+        clients.stop();
+      });
+
       it('is replaced on a distant network too: a leader with a narrow link', async () => {
         const cluster = await healthyCluster(voters, seed, spreadOut);
         const sick = cluster.proposer;
@@ -305,13 +342,24 @@ for (const seed of seedsOfRun(1, 3))
           const cluster = await healthyCluster(voters, seed);
           const clients = new OpenLoopClients(cluster, othersThan(cluster, cluster.proposer).slice(0, 2));
           for (const { host } of cluster.machines) cluster.simulation.network.losePackets(host, share);
-          // The first losses can look like a failed leader.
-          await cluster.pass(2000);
+          // The next test counts the elections at the onset of a heavy loss.
+          if (share === 0.1) await cluster.pass(2000);
           const elections = countElections(cluster);
           await cluster.pass(20_000);
           clients.stop();
           expect(elections()).to.equal(0);
         });
+
+      // About one onset in fifty cuts the leader off from a majority for longer than the followers wait.
+      it('in at least eight of ten clusters whose links begin to lose 10 % of their packets', async () => {
+        let elections = 0;
+        for (let run = 0; run < 10; run += 1) {
+          const cluster = await healthyCluster(voters, 10 * seed + run);
+          for (const { host } of cluster.machines) cluster.simulation.network.losePackets(host, 0.1);
+          elections += await electionsDuring(cluster, 2000);
+        }
+        expect(elections).to.be.at.most(2);
+      });
 
       it('if it has always been 80 ms away', async () => {
         const cluster = await healthyCluster(voters, seed, ({ simulation, machines }) =>

@@ -130,6 +130,11 @@ export interface ProbeReply {
   isBusy: boolean;
   /** Responds to the padding of the Probe, and tests the other direction. */
   padding: Buffer;
+  /**
+   * The sender's own links, from the best to the worst: 0 steady, 1 unsteady,
+   * 2 stalled, 3 lossy.
+   */
+  linkQuality: number;
 }
 
 /**
@@ -1000,6 +1005,7 @@ function createBaseProbeReply(): ProbeReply {
     isStalling: false,
     isBusy: false,
     padding: Buffer.alloc(0),
+    linkQuality: 0,
   };
 }
 
@@ -1033,6 +1039,9 @@ export const ProbeReply: MessageFns<ProbeReply> = {
     }
     if (message.padding.length !== 0) {
       writer.uint32(58).bytes(message.padding);
+    }
+    if (message.linkQuality !== 0) {
+      writer.uint32(64).uint64(message.linkQuality);
     }
     return writer;
   },
@@ -1124,6 +1133,14 @@ export const ProbeReply: MessageFns<ProbeReply> = {
             }
 
             message.padding = Buffer.from(reader.bytes());
+            continue;
+          }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.linkQuality = longToNumber(reader.uint64());
             continue;
           }
         }

@@ -12,10 +12,11 @@ import { bytesOf } from '../connections.js';
 import type { OmnipaxosCore } from '../core.js';
 import type { DelayReport, Heartbeat, Message, Probe, ProbeReply, SlowCause } from '../messages.js';
 import { OwnProcess } from './history.js';
-import { Link } from './link.js';
+import { Link, type Scale } from './link.js';
 import {
   absenceRelief,
   paddingBytes,
+  qualities,
   timeouts,
   trials,
   verdictOn,
@@ -83,7 +84,8 @@ export class Judge {
   /** Whether these peers are connected, and no other voter responds more promptly than one of them. A busy replica finds all equally late. */
   areMostPrompt(ids: readonly ReplicaId[]): boolean {
     const isSteady = (id: ReplicaId): boolean => this.#linkTo(id).isSteady;
-    const isRarelyLate = (id: ReplicaId): boolean => isSteady(id) || !this.#linkTo(id).history.isOftenLate;
+    const isRarelyLate = (id: ReplicaId): boolean =>
+      isSteady(id) || !this.#linkTo(id).histories.late.isOftenLate;
     if (!ids.every((id) => this.options.core.isConnected(id))) return false;
     const others = this.#probed().filter((id) => !ids.includes(id));
     return [isSteady, isRarelyLate].every((isGood) => ids.every(isGood) || !others.some(isGood));
@@ -196,13 +198,15 @@ export class Judge {
     const { slow = [], prompt = [], cause = 'network' } = this.#reports.get(me) ?? {};
     // A link can lose large packets in one direction only.
     const echo = padding && { padding: padding.subarray(0, paddingBytes.least) };
-    send(to, { kind: 'probe-reply', number, hearsLeader, report: { slow, prompt, cause }, ...echo });
+    const quality = this.#ownQuality(new Set(this.#probed()));
+    send(to, { kind: 'probe-reply', number, hearsLeader, quality, report: { slow, prompt, cause }, ...echo });
   }
 
-  #onReply(from: ReplicaId, { number, hearsLeader, report }: ProbeReply): void {
+  #onReply(from: ReplicaId, { number, hearsLeader, quality, report }: ProbeReply): void {
     const link = this.#linkTo(from);
     link.onResponse(number);
     link.hearsLeader = hearsLeader;
+    link.reportedQuality = quality;
     this.#reports.set(from, { ...report, tick: this.#ticks });
     if (link.trial === 'running') this.#probe(from);
   }
@@ -211,11 +215,15 @@ export class Judge {
     const { me, core } = this.options;
     const leader = core.latestLeader;
     if (responding !== undefined) {
-      const isAliveForPeer = this.#vouchingFollowers().some((id) => responding.has(id));
-      if (leader === undefined || !core.isConnected(leader))
-        return isAliveForPeer ? 'alive-for-peer' : 'disconnected';
-      if (!isAliveForPeer) return 'silent';
-      return responding.has(leader) ? 'resigned' : 'alive-for-peer';
+      const isConnected = leader !== undefined && core.isConnected(leader);
+      if (this.#vouchingFollowers().some((id) => responding.has(id)))
+        return isConnected && responding.has(leader) ? 'resigned' : 'alive-for-peer';
+      if (isConnected || (leader !== undefined && this.#linkTo(leader).hasTimedOut)) return 'missing';
+      const better = qualities.slice(0, qualities.indexOf(this.#ownQuality(responding)));
+      const hasBetterPeer = responding
+        .values()
+        .some((id) => better.includes(this.#linkTo(id).reportedQuality));
+      return hasBetterPeer ? 'gone-for-peer' : 'gone';
     }
     if (leader === undefined || leader !== this.#term.leader || this.#pauseLeftTimeouts > 0) return 'alive';
     // The work of a busy leader would move to its successor.
@@ -233,8 +241,8 @@ export class Judge {
   #ownQuality(responding?: ReadonlySet<ReplicaId>): Quality {
     const { me, core } = this.options;
     const peers = core.epoch.voters.filter((id) => id !== me);
-    const withQuality = (...qualities: Quality[]): ReplicaId[] =>
-      peers.filter((id) => qualities.includes(this.#linkTo(id).quality));
+    const withQuality = (...wanted: Quality[]): ReplicaId[] =>
+      peers.filter((id) => wanted.includes(this.#linkTo(id).quality));
     const responds = (id: ReplicaId): boolean => responding?.has(id) === true;
     if (
       this.#ticks - this.#atTick.stalled >= timeouts.memory &&
@@ -249,11 +257,19 @@ export class Judge {
   #neededTrial(): keyof typeof trials | undefined {
     const { core, owesHeartbeat } = this.options;
     const leader = core.latestLeader;
-    if (leader !== undefined && this.#leaderState() === 'slow')
-      return this.#reports.get(leader)?.cause === 'cpu' ? 'short' : 'long';
-    if (core.election.isLed) return leader !== undefined && owesHeartbeat(leader) ? 'short' : undefined;
-    // Padding can break a link that would carry an election, so the trial goes on only while a peer hears the leader.
-    return this.#vouchingFollowers().length > 0 ? 'short' : undefined;
+    if (leader !== undefined && this.#leaderState() === 'slow') {
+      const hasBacklog = this.#withPace('backlog', 'slow').includes(leader);
+      return this.#reports.get(leader)?.cause === 'cpu' && !hasBacklog ? 'short' : 'long';
+    }
+    return !core.election.isLed || (leader !== undefined && owesHeartbeat(leader)) ? 'short' : undefined;
+  }
+
+  /** Padding can break a link that would carry an election, and on links with delays it would cause the next ones. */
+  #mayPad(link: Link): boolean {
+    // On a link that works in one direction only, more padding would count as the progress of a busy peer.
+    if (link.trial !== 'none' || link.isSilent) return false;
+    if (!this.options.core.election.isLed) return this.#vouchingFollowers().length > 0;
+    return this.#leaderState() === 'slow' || link.isSteady;
   }
 
   /** Begins, repeats or ends the trial of the links to the other followers. */
@@ -272,8 +288,7 @@ export class Judge {
     for (const id of this.#followers()) {
       const link = this.#linkTo(id);
       const bytes = name === 'long' ? Math.ceil(widthFactor * leaderBytesPerMs * link.limitMs('burst')) : 0;
-      // On a link that works in one direction only, more padding would count as the progress of a busy peer.
-      if (link.trial !== 'none' || link.isSilent || !(bytes <= paddingBytes.most)) continue;
+      if (!this.#mayPad(link) || !(bytes <= paddingBytes.most)) continue;
       link.beginTrial(trial);
       this.#probe(id, Math.max(bytes, paddingBytes.least));
     }
@@ -308,10 +323,17 @@ export class Judge {
       .values()
       .some(({ slow, prompt, cause }) => slow.includes(me) && prompt.length > 0 && cause !== 'network');
     const cause = this.#process.endPeriod(arePeersLateToo);
-    const slow = voters.filter((id) => this.#links.get(id)?.history.pace === 'slow');
-    const prompt = voters.filter((id) => this.#links.get(id)?.history.pace === 'prompt');
     // Processes that stall at the same moments find each other prompt, because they send probes only while they run.
-    this.#reports.set(me, { slow, prompt: this.#process.isStalling ? [] : prompt, cause, tick: this.#ticks });
+    const prompt = this.#process.isStalling ? [] : this.#withPace('late', 'prompt');
+    const fine = { slow: this.#withPace('late', 'slow'), prompt };
+    const coarse = { slow: this.#withPace('backlog', 'slow'), prompt: this.#withPace('backlog', 'prompt') };
+    // On overloaded machines every response is late, and only a backlog stands out.
+    const paces = coarse.slow.length > 0 && !this.#isMajorityWith(prompt) ? coarse : fine;
+    this.#reports.set(me, { ...paces, cause, tick: this.#ticks });
+  }
+
+  #withPace(scale: Scale, pace: 'slow' | 'prompt'): ReplicaId[] {
+    return this.options.core.epoch.voters.filter((id) => this.#links.get(id)?.histories[scale].pace === pace);
   }
 
   /** The voters that a voter has lately reported as slow or prompt. */

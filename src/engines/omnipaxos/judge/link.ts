@@ -1,32 +1,37 @@
 import type { Clock } from '../../../runtime/clock.js';
 import { History } from './history.js';
-import { limits, steadyProbes, timeouts, type Quality } from './rules.js';
+import { limits, steadyProbes, timeouts, trials, type Quality } from './rules.js';
 
 const maxOpenProbes = 128;
 /** The usual round trip is the shortest one among the last 256 to 512. */
 const usualProbes = 256;
 
 type Limit = keyof typeof limits;
-interface Trial {
-  readonly probes: number;
-  readonly limit: Limit;
-}
+/** The limits that have a history. */
+const scales = ['late', 'backlog'] as const;
+export type Scale = (typeof scales)[number];
+type Trial = (typeof trials)[keyof typeof trials];
+/** With the numbers of the padded probe and of the probe whose response must come next, and the time of the first response. */
+type Series = Trial & { readonly first: number; next: number; paddedMs: number };
 
 /** What is known about one peer. Probes wait on its stream like any other message, so they suffer what real traffic does. */
 export class Link {
-  readonly history = new History();
+  readonly histories = { late: new History(), backlog: new History() };
   /** Whether it has sent one on this connection. It gets probes only then. */
   hasSentHeartbeat = false;
   /** Whether its latest heartbeat or response has said so. */
   hearsLeader = false;
+  /** What its latest response has said of its own links. */
+  reportedQuality: Quality = 'steady';
+  /** Whether it was silent when its connection last closed. */
+  hasTimedOut = false;
   /** Whether entries have arrived in this period. */
   hasCarriedEntries = false;
   /** When the latest probe that has a response was sent. */
   answeredSentMs = -Infinity;
   /** A trial that fails is `none` again. */
   trial: 'none' | 'running' | 'passed' = 'none';
-  /** With the numbers of the padded probe, and of the probe whose response must come next. */
-  #series: Trial & { readonly first: number; next: number } = { probes: 0, limit: 'late', first: 0, next: 0 };
+  #series: Series = { ...trials.short, first: 0, next: 0, paddedMs: -Infinity };
   /** The probes without a response, the oldest first. */
   #open: { readonly number: number; readonly sentMs: number }[] = [];
   #lastNumber = 0;
@@ -64,7 +69,7 @@ export class Link {
   /** The next probe must be the padded one. */
   beginTrial(trial: Trial): void {
     this.trial = 'running';
-    this.#series = { ...trial, first: this.#lastNumber + 1, next: this.#lastNumber + 1 };
+    this.#series = { ...trial, first: this.#lastNumber + 1, next: this.#lastNumber + 1, paddedMs: -Infinity };
   }
 
   /** Returns the number of the probe. */
@@ -82,9 +87,9 @@ export class Link {
     if (probe === undefined) return;
     const roundTripMs = this.clock.now() - probe.sentMs;
     this.answeredSentMs = probe.sentMs;
-    this.#advanceTrial(number, roundTripMs);
+    this.#advanceTrial(number, probe.sentMs);
     if (number === this.#series.first) return;
-    this.history.record(roundTripMs > this.limitMs('late'));
+    for (const scale of scales) this.histories[scale].record(roundTripMs > this.limitMs(scale));
     this.#endWait(probe.sentMs);
     const shortest = this.#shortestMs;
     shortest.recent = Math.min(shortest.recent, roundTripMs);
@@ -94,6 +99,7 @@ export class Link {
   }
 
   onDisconnected(): void {
+    if (this.hasSentHeartbeat) this.hasTimedOut = this.isSilent;
     if (this.#open[0] !== undefined) this.#endWait(this.#open[0].sentMs);
     this.#open = [];
     this.trial = 'none';
@@ -102,21 +108,27 @@ export class Link {
   }
 
   endPeriod(): void {
-    // A response that is overdue while entries arrive waits behind a growing queue of them.
-    if (this.hasCarriedEntries && this.isSilent) this.history.record(true);
+    for (const scale of scales) {
+      const isWaiting = this.#isOverdue(scale);
+      // A response that is overdue while entries arrive waits behind a growing queue of them.
+      if (this.hasCarriedEntries && this.isSilent && isWaiting) this.histories[scale].record(true);
+      this.histories[scale].endPeriod(isWaiting);
+    }
     this.hasCarriedEntries = false;
-    this.history.endPeriod(this.#isOverdue('late'));
   }
 
   #isOverdue(limit: Limit): boolean {
     return this.#open[0] !== undefined && this.clock.now() - this.#open[0].sentMs > this.limitMs(limit);
   }
 
-  #advanceTrial(number: number, roundTripMs: number): void {
+  /** A probe that has waited behind the padding is timed from the response to that. */
+  #advanceTrial(number: number, sentMs: number): void {
     const series = this.#series;
     if (this.trial !== 'running' || number < series.first) return;
-    const limitMs = this.limitMs(number === series.first ? 'burst' : series.limit);
-    if (number !== series.next || roundTripMs > limitMs) this.trial = 'none';
+    const limitMs = this.limitMs(number === series.first ? series.paddedLimit : series.limit);
+    const waitMs = this.clock.now() - Math.max(sentMs, series.paddedMs);
+    if (number === series.first) series.paddedMs = this.clock.now();
+    if (number !== series.next || waitMs > limitMs) this.trial = 'none';
     else if (number === series.first + series.probes) this.trial = 'passed';
     series.next += 1;
   }

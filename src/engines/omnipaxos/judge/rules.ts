@@ -1,14 +1,23 @@
 /** When a follower claims a ballot, and the limits of the measurements that decide it. */
 
-/** A link is `stalled` from a stall until it is steady again, and `lossy` if it has stalled twice within `timeouts.memory`. */
-export type Quality = 'steady' | 'unsteady' | 'stalled' | 'lossy';
+/** The best first. A link is `stalled` from a stall until it is steady again, and `lossy` if it has stalled twice within `timeouts.memory`. */
+export const qualities = ['steady', 'unsteady', 'stalled', 'lossy'] as const;
+export type Quality = (typeof qualities)[number];
 /**
  * Unless the leader is `alive` or `slow`, a heartbeat round has ended without it. If a peer still hears a leader, it is `alive-for-peer`,
- * or `resigned` if it has responded that it cannot lead. Otherwise it is `silent` or `disconnected`.
+ * or `resigned` if it has responded that it cannot lead. Otherwise it is `missing`, unless its connection closed while it was responding,
+ * as that of a crashed process does. It is then `gone`, or `gone-for-peer` if a responding peer has better links than this follower.
  */
-export type LeaderState = 'alive' | 'slow' | 'alive-for-peer' | 'resigned' | 'silent' | 'disconnected';
+export type LeaderState =
+  | 'alive'
+  | 'slow'
+  | 'alive-for-peer'
+  | 'resigned'
+  | 'missing'
+  | 'gone-for-peer'
+  | 'gone';
 export type Verdict = 'claim' | 'wait';
-/** A number is the election timeouts for which the follower must have had no message from its leader. */
+/** A number is the election timeouts for which the follower must have had no message from its leader, unless it has passed a trial. */
 type Condition = 'never' | 'trial' | number;
 
 /** By the state of the leader, and by the quality of the follower's own links. */
@@ -17,8 +26,9 @@ const rules: Readonly<Record<LeaderState, Readonly<Record<Quality, Condition>>>>
   slow: { steady: 'trial', unsteady: 'trial', stalled: 'trial', lossy: 'trial' },
   'alive-for-peer': { steady: 'trial', unsteady: 'trial', stalled: 'never', lossy: 'never' },
   resigned: { steady: 0, unsteady: 'trial', stalled: 'never', lossy: 'never' },
-  silent: { steady: 0, unsteady: 4, stalled: 12, lossy: 30 },
-  disconnected: { steady: 0, unsteady: 0, stalled: 12, lossy: 30 },
+  missing: { steady: 0, unsteady: 4, stalled: 12, lossy: 30 },
+  'gone-for-peer': { steady: 0, unsteady: 0, stalled: 12, lossy: 30 },
+  gone: { steady: 0, unsteady: 0, stalled: 0, lossy: 0 },
 };
 
 export interface Findings {
@@ -31,14 +41,15 @@ export interface Findings {
 export function verdictOn({ leader, links, hasPassedTrial, leaderlessTimeouts }: Findings): Verdict {
   const condition = rules[leader][links];
   if (condition === 'never') return 'wait';
-  return (condition === 'trial' ? hasPassedTrial : leaderlessTimeouts >= condition) ? 'claim' : 'wait';
+  return hasPassedTrial || (condition !== 'trial' && leaderlessTimeouts >= condition) ? 'claim' : 'wait';
 }
 
-/** A response is late, or has stalled, after this many usual round trips and election timeouts. TCP needs several trips for a burst. */
+/** A response is late, has stalled or is backlogged after this many usual round trips and election timeouts. TCP needs several trips for a burst. */
 export const limits = {
   late: { roundTrips: 1.5, timeouts: 0.25 },
   stall: { roundTrips: 1.5, timeouts: 1 },
   burst: { roundTrips: 6, timeouts: 1 },
+  backlog: { roundTrips: 6, timeouts: 4 },
 } as const;
 
 /** A link is steady after this many probes in a row that were not late. One that loses a tenth of its packets passes once in a thousand times. */
@@ -46,8 +57,8 @@ export const steadyProbes = 32;
 
 /** A trial is a padded probe and a series of others. The links between followers carry no entries, so only a long one compares them with the leader's. */
 export const trials = {
-  short: { probes: steadyProbes, limit: 'late', retryTimeouts: 2 },
-  long: { probes: 1024, limit: 'burst', retryTimeouts: 30 },
+  short: { probes: steadyProbes, paddedLimit: 'backlog', limit: 'late', retryTimeouts: 2 },
+  long: { probes: 1024, paddedLimit: 'burst', limit: 'burst', retryTimeouts: 30 },
 } as const;
 
 /** The least padding fills the largest packet of a network. A leader that would need more than the most has a wide link. */
