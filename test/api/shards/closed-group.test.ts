@@ -1,7 +1,6 @@
 import { expect } from 'chai';
 import { ExchangeRequest, GroupServiceService as groupService } from '../../../gen/synod/group/v1/group.js';
 import { mapCommand } from '../../../src/replica/shards/local-group.js';
-import type { CallError } from '../../../src/rpc/call-error.js';
 import { ApiTransport } from '../../../src/sim/clusters/api-transport.js';
 import { mapOf } from '../../../src/state/shards/map-versions.js';
 import { seed } from '../../support/run-settings.js';
@@ -26,12 +25,12 @@ describe(`A group with shards below state version 17 (seed ${seed})`, () => {
     await control.pass(3000);
     const process = control.simulation.newProcess('other-group');
     const transport = new ApiTransport(root.clientEnds(process.name, process, 0)[0]!);
-    const ended = new Promise<CallError | undefined>((onEnd) => {
+    const ended = new Promise<Error | undefined>((onEnd) => {
       const open = transport.duplex(groupService.exchange, {});
       open({ onMessage: () => onEnd(undefined), onEnd }).send(ExchangeRequest.decode(Buffer.alloc(0)));
     });
     const error = await control.run(ended);
-    expect(error?.reason).to.equal('NOT_PROPOSED');
+    expect(error).to.have.property('reason', 'NOT_PROPOSED');
     expect(error?.message).to.include('closed for the upgrade from state version 16');
 
     control.boot(2, 3);
