@@ -68,6 +68,7 @@ function parentChannel(): ParentProcess | undefined {
   process.once('disconnect', () => disconnected.abort());
   if (!process.connected) disconnected.abort();
   return {
+    isDev: process.env['SYNOD_PARENT'] === 'dev',
     disconnected: disconnected.signal,
     onMessage: (listener) => void process.on('message', listener),
     send: (message) =>

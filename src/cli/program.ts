@@ -8,6 +8,7 @@ import { configDefinition } from './config/definition.js';
 import { devDefinition } from './dev/definition.js';
 import { exitCodes, type ExitCode } from './errors.js';
 import { etcdDefinition, etcdutlDefinition, withGoSyntax } from './etcd/definition.js';
+import { finishUpgradeDefinition } from './finish-upgrade/definition.js';
 import { keyDefinitions, leaseDefinition, lockDefinitions, rangeDefinitions } from './keys/definition.js';
 import { memberDefinition } from './member/definition.js';
 import { migrateBackDefinition, migrateDefinition } from './migrate/definition.js';
@@ -40,6 +41,7 @@ const clientDefinitions = (): Definition[] => [
     memberDefinition(),
     groupDefinition(),
     shardDefinition(),
+    finishUpgradeDefinition(),
     unprotectDefinition(),
   ]),
 ];

@@ -42,6 +42,8 @@ export interface Terminal {
 
 /** IPC channel from `serve` to the `dev` that started it. */
 export interface ParentProcess {
+  /** False for other parents that open a channel, such as process managers. */
+  readonly isDev: boolean;
   /** Resolves once the message is sent, or the channel is closed. */
   send(message: unknown): Promise<void>;
   /** Messages that have arrived before are passed to the first listener. */

@@ -66,7 +66,7 @@ export interface Returned {
 const etcdResponds = 'a server responds at --to; stop it first';
 
 const unknownRoutes =
-  'before state version 18, Synod does not know where its relays lead; upgrade all replicas of Synod, or give --accept-loss to return without that check';
+  'before state version 18, Synod does not know where its relays lead; upgrade all replicas of Synod and run `synod finish-upgrade`, or give --accept-loss to return without that check';
 
 const choices =
   'To keep etcd as it is, run the command with --snapshot and --accept-loss, which hands over without equal stores. To discard its changes, stop etcd, and either restore it again or run --abort --accept-loss';

@@ -1,8 +1,6 @@
 import { divergedError } from './directory/recovery.js';
 import type { CheckpointMismatch } from './health/divergence.js';
 import { maintainLimits } from './limits.js';
-import { maximumStateVersionOf } from './membership/own-hello.js';
-import { raiseStateVersion } from './membership/state-version.js';
 import { countNewQuotas } from './quota-counting.js';
 import type { Parts } from './wiring.js';
 
@@ -52,6 +50,7 @@ export class LifeCycle {
     await snapshotsClosed;
     if (trail !== undefined) await trail.close();
     await directory?.stateFiles.close();
+    await directory?.upgrade.close();
     if (this.#lastHellos !== undefined) await this.#lastHellos;
   }
 
@@ -64,17 +63,7 @@ export class LifeCycle {
     this.parts.leaseExpiry.start();
     this.parts.membership.start();
     void firstRevision.run(isServing, closing);
-    void raiseStateVersion({
-      current: () => state.stateVersion,
-      maximum: maximumStateVersionOf(settings, state),
-      registry,
-      helloProtocol,
-      log,
-      intervalMs: settings.helloIntervalMs,
-      clock: settings.clock,
-      logger: settings.logger,
-      closing,
-    });
+    this.parts.upgrade.run().catch(this.parts.run.fail);
     countNewQuotas({ settings, state, log, isActing: () => acting() === registry.me, closing });
     void maintainLimits({ settings, state, registry, helloProtocol, log, isServing, precedence, closing });
   }

@@ -41,6 +41,8 @@ interface MemberSettings extends ProtectionGaps {
   readonly initialStateVersion?: number;
   /** Keeps the cluster at its current state version, so that older software can still run it. Default false. */
   readonly holdStateVersion?: boolean;
+  /** The time from the upgrade of the last member to the raise of the state version. Default: a day. */
+  readonly upgradeWaitMs?: number;
   /** Former peers do not stop a lone founder (R27). Default false. */
   readonly keepCluster?: boolean;
   /** At its first start, a lone founder waits for calls of former peers before it serves. Default false. */

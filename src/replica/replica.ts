@@ -35,6 +35,7 @@ export class Replica<Opened extends Engine = Engine> {
   readonly frontend: Parts['frontend'];
   readonly queue: Parts['frontend']['queue'];
   readonly phase: Parts['phase'];
+  readonly upgrade: Parts['upgrade'];
   readonly group: Parts['group'];
   readonly handover: Parts['handover'];
   readonly memoryPlan: Parts['memoryPlan'];
@@ -72,6 +73,7 @@ export class Replica<Opened extends Engine = Engine> {
     this.frontend = parts.frontend;
     this.queue = parts.frontend.queue;
     this.phase = parts.phase;
+    this.upgrade = parts.upgrade;
     this.group = parts.group;
     this.handover = parts.handover;
     this.memoryPlan = parts.memoryPlan;
@@ -239,6 +241,7 @@ export class Replica<Opened extends Engine = Engine> {
       helloProtocol: this.helloProtocol,
       behindMs: (peer) => this.#behindMs(peer),
       holdsStateVersion: settings.holdStateVersion === true,
+      stateVersionRisesInMs: this.phase.isOpen ? this.upgrade.remainingMs : undefined,
       serving: readiness.serving,
       inContact: this.registry.activeReplicas(this.helloProtocol.contactLimitMs),
       directory: settings.directory,

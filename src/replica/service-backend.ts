@@ -16,6 +16,7 @@ import type { DiskHealth } from './health/disk-health.js';
 import type { UpgradePhase } from './membership/closed-phase.js';
 import type { HelloProtocol } from './membership/handshake.js';
 import type { MemberOperations } from './membership/operations.js';
+import type { Upgrade } from './membership/state-version.js';
 import type { RequestQueue } from './queue/request-queue.js';
 import type { LocalGroup } from './shards/local-group.js';
 import type { TransferChunk } from './snapshots/transfer.js';
@@ -105,6 +106,7 @@ export interface VotingBackend extends ServiceBackend {
   readonly diskHealth: Pick<DiskHealth, 'isHanging' | 'waitMs'>;
   readonly loggedIn: Listeners<[Login]>;
   readonly handover: Pick<Handover, 'moveTo'>;
+  readonly upgrade: Pick<Upgrade, 'finish'>;
   readonly helloProtocol: Pick<HelloProtocol, 'lastHello' | 'exchanged'>;
   readonly membership: Membership;
   readonly memberOperations: Pick<

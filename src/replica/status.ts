@@ -104,6 +104,8 @@ export interface ReplicaStatus {
   readonly stateVersion: number;
   /** Whether the replica keeps the cluster from raising the state version. */
   readonly holdsStateVersion?: boolean | undefined;
+  /** The time until the state version rises, if all members keep running. Absent unless it will rise by itself. */
+  readonly stateVersionRisesInMs?: number | undefined;
   /** Whether the quota or a client has raised the alarm NOSPACE. */
   readonly hasSpaceAlarm?: boolean | undefined;
   readonly peers: readonly PeerStatus[];
@@ -148,6 +150,7 @@ export interface StatusSources {
   /** Returns 0 for a peer that keeps up. */
   readonly behindMs: (peer: ReplicaId) => number;
   readonly holdsStateVersion: boolean;
+  readonly stateVersionRisesInMs: number | undefined;
   readonly serving: boolean;
   readonly inContact: readonly ReplicaId[];
   readonly directory: DataDirectory | undefined;
@@ -177,6 +180,7 @@ export function replicaStatus(sources: StatusSources): ReplicaStatus {
     keyCount: state.store.size,
     stateVersion: state.stateVersion,
     holdsStateVersion: sources.holdsStateVersion,
+    stateVersionRisesInMs: sources.stateVersionRisesInMs,
     hasSpaceAlarm: hasAlarm(state.limits),
     peers: registry.members.map(({ id, address }) => peerStatus(sources, id, address)),
     voters: votersStatus(state.membership),

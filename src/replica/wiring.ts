@@ -22,6 +22,7 @@ import { ReadView } from '../state/reads/read-view.js';
 import { MemoryBudget } from '../state/reads/request-memory.js';
 import { keepResponseHistory } from '../state/reads/response-history.js';
 import { WaitingResponses } from '../state/reads/waiting-responses.js';
+import { stateVersions } from '../state/versions.js';
 import type { Engine, EngineName, RecoveredEngine } from './engine/engine.js';
 import { Handover } from './engine/handover.js';
 import { actingReplica, precedenceOf } from './engine/precedence.js';
@@ -40,6 +41,7 @@ import { MembershipManager } from './membership/manager.js';
 import { engineJournal, MembershipStore } from './directory/membership-store.js';
 import { initialStateVersionOf, ownHello } from './membership/own-hello.js';
 import { isReserved } from './membership/reservations.js';
+import { defaultUpgradeWaitMs, Upgrade } from './membership/state-version.js';
 import type { Foundation } from './opening.js';
 import { Participation } from './participation.js';
 import { Readiness } from './readiness.js';
@@ -88,6 +90,7 @@ export interface Parts<Opened extends Engine = Engine> extends Core<Opened> {
   readonly loneFounder: LoneFounder;
   readonly admission: VotingAdmission;
   readonly handover: Handover;
+  readonly upgrade: Upgrade;
   readonly lagMeter: LagMeter;
   readonly readProbe: ReadProbe;
   readonly readiness: Readiness;
@@ -255,6 +258,7 @@ function wireServices<Opened extends Engine>(core: Core<Opened>): Parts<Opened> 
     loneFounder,
     admission,
     handover: new Handover(registry.me, engine, settings.clock),
+    upgrade: newUpgrade(core),
     lagMeter: new LagMeter(),
     readProbe,
     readiness,
@@ -442,6 +446,23 @@ const newReadProbe = ({ settings, run, engine, participation }: Core): ReadProbe
     closing: shareable(run.closing),
   });
 
+const newUpgrade = ({ settings, run, state, registry, helloProtocol, engine }: Core): Upgrade =>
+  new Upgrade({
+    current: () => state.stateVersion,
+    maximum: settings.overrides?.maximumStateVersion ?? stateVersions.maximum,
+    waitMs: settings.upgradeWaitMs ?? defaultUpgradeWaitMs,
+    holds: settings.holdStateVersion === true,
+    isNew: (settings.directory?.log.bootCounter ?? 1) === 1,
+    isImporting: () => state.administration.isImporting,
+    record: settings.directory?.upgrade,
+    registry,
+    helloProtocol,
+    log: engine.log,
+    clock: settings.clock,
+    logger: settings.logger,
+    closing: run.closing,
+  });
+
 const helloOf = (parts: Parts): Hello =>
   ownHello(parts.settings, parts.registry, parts.state, parts.engine.log, {
     engine: parts.engineName,
@@ -450,6 +471,7 @@ const helloOf = (parts: Parts): Hello =>
     lostVoters: parts.membership.lostVoters,
     handover: parts.handover.request,
     disk: parts.diskHealth.report,
+    upgrade: parts.upgrade.announcement,
     leases: parts.leaseExpiry.report(),
   });
 

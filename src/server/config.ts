@@ -103,6 +103,7 @@ export interface ReplicaConfig extends NodeConfig {
     | 'keepCluster'
     | 'listensFirst'
     | 'holdStateVersion'
+    | 'upgradeWaitMs'
     | 'peerUrls'
     | 'reads'
     | 'logLimits'

@@ -71,6 +71,7 @@ export const statusToWire = (
     keyCount: status.keyCount,
     stateVersion: status.stateVersion,
     holdsStateVersion: status.holdsStateVersion,
+    stateVersionRisesInMs: status.stateVersionRisesInMs,
     hasSpaceAlarm: status.hasSpaceAlarm,
     peers: status.peers.map(peerToWire),
     instances: [...log.open],

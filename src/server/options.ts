@@ -103,8 +103,8 @@ interface ReplicaProcessOptions extends NodeOptions, LoginOptions {
    */
   readonly keepCluster?: boolean;
   /**
-   * Keeps the cluster at its current state version while this replica is a member, so that an upgrade can be undone. Features of later state
-   * versions stay unavailable. Default false.
+   * Keeps the cluster at its current state version while this replica is a member, until `synod finish-upgrade`, so that an upgrade can be
+   * undone. Features of later state versions stay unavailable. Default false: the cluster keeps the version for a day.
    */
   readonly holdStateVersion?: boolean;
   /**

@@ -1,3 +1,6 @@
+import { defaultUpgradeWaitMs } from '../replica/membership/state-version.js';
+import type { Random } from '../runtime/random.js';
+import type { VotingClusterOptions } from './clusters/voting-options.js';
 import type { History } from '../check/history/history.js';
 import { checkLinearizable } from '../check/linearizable/linearizable.js';
 import { ArchiveRun } from './archive/run.js';
@@ -356,6 +359,12 @@ interface ClusterHooks {
   readonly onRestored: () => void;
 }
 
+/** Half of the clusters would wait for a day, so only the command raises their state version. */
+const upgradeEnd = (random: Random): Pick<VotingClusterOptions, 'upgradeWaitMs' | 'finishesUpgrade'> =>
+  random.below(2) === 0
+    ? { upgradeWaitMs: defaultUpgradeWaitMs, finishesUpgrade: true }
+    : { upgradeWaitMs: random.between(500, 4000) };
+
 function newCluster(simulation: Simulation, plan: Plan, hooks: ClusterHooks): SimulatedCluster {
   const { isImpostorActive: isActive, onRestored } = hooks;
   const { engine } = plan;
@@ -372,5 +381,6 @@ function newCluster(simulation: Simulation, plan: Plan, hooks: ClusterHooks): Si
     impostor: plan.hasImpostor
       ? new Impostor({ random: simulation.randomFor('impostor'), counters: simulation.counters, isActive })
       : undefined,
+    ...upgradeEnd(simulation.randomFor('end of the upgrade')),
   });
 }

@@ -89,6 +89,7 @@ export function reachableStatus(endpoint: string, message: GetStatusResponse) {
     keys: message.keyCountHidden === true ? null : message.keyCount,
     stateVersion: message.stateVersion,
     holdsStateVersion: message.holdsStateVersion ?? false,
+    stateVersionRisesInMs: message.stateVersionRisesInMs ?? null,
     hasSpaceAlarm: message.hasSpaceAlarm ?? false,
     peers: message.peers.map(peerReport),
     refusals: message.refusals ?? Refusals.decode(new Uint8Array()),

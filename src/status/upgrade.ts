@@ -3,26 +3,13 @@
 import { nameReplicas } from './findings.js';
 import type { ReachableStatus } from './report.js';
 
-/** What users gain from each state version. docs/reference/versions.md has the whole list. */
+/** What users gain from each state version that a cluster can wait for. docs/reference/versions.md has the whole list. */
 const features: Readonly<Record<number, string>> = {
-  2: 'the detection of reused sequence numbers',
-  3: 'faster hashes of writes',
-  4: 'the etcd API',
-  5: 'changes of members',
-  6: 'the quota and alarms',
-  7: 'users, roles and imports from etcd',
-  8: 'stores larger than memory',
-  9: 'shards',
-  10: 'several peer URLs for a member',
-  11: 'faster writes of the etcd API',
-  12: 'catching up from a backlog',
-  13: 'faster large deletions',
-  14: 'the shard map in backups',
-  15: 'quotas of prefixes, and owners of sessions',
-  16: 'sessions for the etcd API, and the fence of a migration',
-  17: 'authors in the audit trail',
   18: 'retries by the clients for Go and Python, the protection of the whole cluster by an access file, and leases and the full history for writes of KVService',
 };
+
+const oldestServedVersion = 17;
+const finishCommand = '`synod finish-upgrade`';
 
 /** Servers of primary-backup need no id. */
 const nameAll = (reports: readonly ReachableStatus[]): string =>
@@ -43,23 +30,42 @@ function mixedReleases(reports: readonly ReachableStatus[]): string {
   return `The releases differ: ${parts.join(', ')}.`;
 }
 
+function roughly(durationMs: number): string {
+  const minutes = Math.round(durationMs / 60_000);
+  if (minutes < 2) return 'a moment';
+  return minutes < 120 ? `about ${minutes} minutes` : `about ${Math.round(minutes / 60)} hours`;
+}
+
+/** Says what ends the active state version. */
+function nextStep(reports: readonly ReachableStatus[], latest: number): string {
+  const holders = reports.filter(({ holdsStateVersion }) => holdsStateVersion);
+  const waitsMs = reports.flatMap(({ stateVersionRisesInMs }) => stateVersionRisesInMs ?? []);
+  const isUpgraded = reports.every(({ maxStateVersion }) => maxStateVersion === latest);
+  if (holders.length > 0) {
+    const condition = isUpgraded ? '' : 'upgrade all members and ';
+    return `\`--hold-state-version\` on ${nameAll(holders)} keeps it until you ${condition}run ${finishCommand}.`;
+  }
+  // A member that does not report here can be of an earlier release, or hold the version.
+  if (!isUpgraded || waitsMs.length === 0)
+    return `It rises a day after all members run a release that supports ${latest}, or when you then run ${finishCommand}.`;
+  const delay = roughly(Math.max(...waitsMs));
+  return `It rises to ${latest} in ${delay} if all members keep running. To raise it now, run ${finishCommand}.`;
+}
+
 function heldStateVersion(reports: readonly ReachableStatus[]): string {
   // The engine primary-backup never raises its state version.
   if (reports.some(({ view }) => view !== null)) return '';
   const active = Math.max(...reports.map(({ stateVersion }) => stateVersion));
   const latest = Math.max(...reports.map(({ maxStateVersion }) => maxStateVersion ?? 0));
-  if (latest <= active) return '';
-  const holders = reports.filter(({ holdsStateVersion }) => holdsStateVersion);
-  const steps: string[] = [];
-  if (holders.length === 0 || reports.some(({ maxStateVersion }) => maxStateVersion !== latest))
-    steps.push(`all members run a release that supports ${latest}`);
-  if (holders.length > 0) steps.push(`you restart ${nameAll(holders)} without \`--hold-state-version\``);
+  // A replica whose state version is too old to serve reports that as its trouble.
+  if (latest <= active || active < oldestServedVersion) return '';
   const missing = Object.entries(features)
     .filter(([version]) => Number(version) > active && Number(version) <= latest)
     .map(([, feature]) => feature);
   // The replicas can be of a later release than this command.
   if (features[latest] === undefined) missing.push(`what state version ${latest} adds`);
-  return `State version ${active} is active until ${steps.join(', and ')}. Not available yet: ${missing.join('; ')}.`;
+  const wayBack = `State version ${active} is active, so you can still return to the previous release.`;
+  return `${wayBack} ${nextStep(reports, latest)} Not available yet: ${missing.join('; ')}.`;
 }
 
 /** Returns an empty text if all replicas run one release, at its latest state version. */

@@ -34,6 +34,7 @@ export const replicaReport = (id: number, changes: Partial<ReachableStatus> = {}
   commit: '0123abcd',
   maxStateVersion: 1,
   holdsStateVersion: false,
+  stateVersionRisesInMs: null,
   hasSpaceAlarm: false,
   min: 42,
   max: 43,

@@ -364,7 +364,7 @@ describe('the summary of a cluster', () => {
       expect([severity, detail]).to.deep.equal(['ok', '']);
       expect(upgrade)
         .to.include('The releases differ: 0.8.0 on replicas 1 and 2, 0.7.0 on replica 3.')
-        .and.include('State version 17 is active until all members run a release that supports 18.')
+        .and.include('It rises a day after all members run a release that supports 18,')
         .and.include('access file');
     });
 
@@ -378,17 +378,25 @@ describe('the summary of a cluster', () => {
       const { detail, upgrade } = summarize(cluster({ all: upgraded, down: [3], each: { 2: holding } }));
       expect(detail).to.include('Replica 3 has not responded');
       expect(upgrade)
-        .to.match(/^State version 17 is active until you restart replica 2 without `--hold-state-version`/)
+        .to.match(/`--hold-state-version` on replica 2 keeps it until you run `synod finish-upgrade`/)
         .and.include('access file')
         .and.not.include('audit trail');
     });
 
-    it('says what each state version turns on', () => {
-      const texts = Array.from({ length: stateVersions.maximum - 1 }, (_, index) => {
-        const all = { ...holding, stateVersion: index + 1, maxStateVersion: index + 2 };
-        return summarize(cluster({ all })).upgrade;
-      });
-      for (const text of texts) expect(text).to.match(/ Not available yet: \w.*\.$/);
+    it('says when the state version rises, what waits for it, and how to raise it now, without a warning', () => {
+      const { maximum } = stateVersions;
+      for (const [stateVersionRisesInMs, delay] of [
+        [86_000_000, 'about 24 hours'],
+        [5_400_000, 'about 90 minutes'],
+        [0, 'a moment'],
+      ] as const) {
+        const all = { stateVersion: maximum - 1, maxStateVersion: maximum, stateVersionRisesInMs };
+        const { severity, upgrade } = summarize(cluster({ all }));
+        expect(severity).to.equal('ok');
+        expect(upgrade)
+          .to.include(`It rises to ${maximum} in ${delay} if all members keep running.`)
+          .and.match(/run `synod finish-upgrade`\. Not available yet: (?!what)\w.*\.$/);
+      }
     });
 
     it('says nothing if the flag holds nothing back', () => {

@@ -6,7 +6,7 @@ import {
 import { MembersServiceService as members } from '../../../gen/synod/members/v1/members.js';
 import { SnapshotServiceService as snapshots } from '../../../gen/synod/snapshot/v1/snapshot.js';
 import { joinAddressFromWire } from '../../replica/membership/join-wire.js';
-import { logCallError } from '../../replica/requests/call-errors.js';
+import { logCallError, wrongCluster } from '../../replica/requests/call-errors.js';
 import type { ReadAllGroups, ServiceBackend, VotingBackend } from '../../replica/service-backend.js';
 import { replicaId, type ReplicaId } from '../../replicated-log/ids.js';
 import { chunkToWire } from '../../replicated-log/wire.js';
@@ -14,6 +14,7 @@ import { CallError } from '../../rpc/call-error.js';
 import { parseField } from '../../rpc/decoding.js';
 import { callerOf } from '../call/caller.js';
 import type { Traits } from '../call/context.js';
+import { notOffered } from '../call/errors.js';
 import { checkCopyAccess } from '../call/permissions.js';
 import { untimed } from '../call/untimed.js';
 import { responseStream, unary, type Method } from '../call/method.js';
@@ -68,6 +69,16 @@ export function adminMethods(
     unary(members.setPolicy, forAdmins, async ({ replaceAfterMs }, call) => {
       await operations().setPolicy(replaceAfterMs, call.signal, callerOf(call));
       return {};
+    }),
+    unary(members.finishUpgrade, forAdmins, async ({ clusterId, dryRun }, call) => {
+      if (replica.voting === undefined) throw notOffered('this engine never raises its state version');
+      const { upgrade, identity } = replica.voting;
+      if (clusterId !== '' && clusterId !== identity.clusterId)
+        throw wrongCluster(identity.clusterId, clusterId);
+      const { before, after } = await untimed(call, () =>
+        upgrade.finish(dryRun, call.signal, callerOf(call)),
+      );
+      return { previousStateVersion: before, stateVersion: after };
     }),
   ];
 }

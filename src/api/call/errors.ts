@@ -1,5 +1,6 @@
 import { CallError, FinalError } from '../../rpc/call-error.js';
 import { closureOf, type Administration } from '../../state/administration.js';
+import { finishUpgradeAdvice } from '../../state/versions.js';
 
 /** A request was not executed because of another group, so another replica of this one would not help. */
 export class GroupUnavailable extends CallError {
@@ -14,7 +15,7 @@ export const notOffered = (message: string): CallError =>
 
 /** The error of what needs a later state version. */
 export const notUpgraded = (what: string): CallError =>
-  notOffered(`${what} until all replicas are upgraded and run without --hold-state-version`);
+  notOffered(`${what} until the upgrade is finished; ${finishUpgradeAdvice}`);
 
 export const noLeaderText = 'etcdserver: no leader';
 

@@ -27,6 +27,7 @@ export class ServerProcess implements ProcessRun {
     // Detached, so that Ctrl-C reaches only this process, which then stops the child.
     this.#child = spawn(process.execPath, [commandPath, ...commandLine], {
       detached: true,
+      env: { ...process.env, SYNOD_PARENT: 'dev' },
       stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
     });
     this.exited = this.#waitForExit();

@@ -245,6 +245,8 @@ function replicaServer(
   const id = cluster.kind === 'founder' ? cluster.me : undefined;
   const peerAddress = formatAddress(config.peerAddress);
   const onPeerSocket = parentProcess && linkSwitch(parentProcess);
+  // A cluster for development needs the new features, and no way back.
+  const settings = parentProcess?.isDev ? { ...config.settings, upgradeWaitMs: 0 } : config.settings;
   const logger = pinoLogger(logLevel, { replica: id ?? peerAddress });
   return {
     name: id === undefined ? `replica at ${peerAddress}` : `replica ${id}`,
@@ -252,7 +254,7 @@ function replicaServer(
     logger,
     start: async (onFailure) => {
       await waitForCertificates(config, logger);
-      const server = await runReplica({ ...config, logger, onFailure, onPeerSocket });
+      const server = await runReplica({ ...config, settings, logger, onFailure, onPeerSocket });
       return {
         server,
         notice:

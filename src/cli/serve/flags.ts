@@ -274,7 +274,7 @@ export const serveOptions = (): Option[] => [
   ),
   new Option(
     '--hold-state-version',
-    'keep the cluster at its current state version, so that it can be downgraded to the previous release',
+    'keep the way back to the previous release until `synod finish-upgrade`, instead of for a day',
   ),
   ...limitOptions(),
   valueOption(

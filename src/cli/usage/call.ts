@@ -20,7 +20,7 @@ export async function call<Request, Response>(
   const response = await requireResponse(method, request, flags, terminal, { requestId, isRetried });
   if (response instanceof CallError) {
     // A replica that has the method but not its state version names the remedy itself.
-    const isUnknown = response.code === 'UNIMPLEMENTED' && !response.message.includes('--hold-state-version');
+    const isUnknown = response.code === 'UNIMPLEMENTED' && !response.message.includes('finish-upgrade');
     throw isUnknown ? unsupported : refusedByCluster(response);
   }
   return response;

@@ -18,7 +18,7 @@ export const initialStateVersionOf = ({ directory, initialStateVersion }: Settin
   directory?.initialStateVersion ?? initialStateVersion ?? stateVersions.maximum;
 
 /** The latest state version that a replica agrees to. While it holds, it still applies a raise that the log contains. */
-export function maximumStateVersionOf(settings: Settings, state: KeyValueStateMachine): number {
+function maximumStateVersionOf(settings: Settings, state: KeyValueStateMachine): number {
   const { maximumStateVersion = stateVersions.maximum } = settings.overrides ?? {};
   return settings.holdStateVersion ? Math.max(state.stateVersion, oldestServedVersion) : maximumStateVersion;
 }
@@ -29,7 +29,10 @@ export const ownHello = (
   registry: PeerRegistry,
   state: KeyValueStateMachine,
   { lastSlot, applied }: Pick<Hello, 'lastSlot' | 'applied'>,
-  parts: Pick<Hello, 'engine' | 'checkpoint' | 'lostVoters' | 'leases' | 'handover' | 'disk' | 'hasDiverged'>,
+  parts: Pick<
+    Hello,
+    'engine' | 'checkpoint' | 'lostVoters' | 'leases' | 'handover' | 'disk' | 'hasDiverged' | 'upgrade'
+  >,
 ): Hello => ({
   engine: parts.engine,
   checkpoint: parts.checkpoint,
@@ -37,6 +40,7 @@ export const ownHello = (
   leases: parts.leases,
   handover: parts.handover,
   disk: parts.disk,
+  upgrade: parts.upgrade,
   ...(parts.hasDiverged === true && { hasDiverged: true }),
   clientAddress: registry.clientAddresses.get(registry.me),
   members: settings.members,

@@ -1,6 +1,7 @@
 import type { RecordedRefusal, Result, SessionRefusal } from '../../state/operation.js';
 import { LogError, type LogFailure, type RefusalReason } from '../../replicated-log/errors.js';
 import { CallError, type CallErrorDetails } from '../../rpc/call-error.js';
+import { finishUpgradeAdvice } from '../../state/versions.js';
 
 /** Hint for retries after a full queue. */
 const retryAfterMs = 50;
@@ -84,8 +85,7 @@ export const notRemembered = (): CallError =>
   new CallError({
     code: 'UNIMPLEMENTED',
     reason: 'NOT_AVAILABLE',
-    message:
-      'not executed: the state version of the cluster does not record request ids, or their start, so a retry would execute the write again',
+    message: `not executed: the state version of the cluster does not record request ids, or their start, so a retry would execute the write again; ${finishUpgradeAdvice}`,
   });
 
 export const startInFuture = (aheadMs: number): CallError =>

@@ -35,6 +35,7 @@ import { backupProblem, lastMoveNumber } from '../../state/shards/holdings.js';
 import { rootGroup } from '../../state/shards/map.js';
 import { PieceReader, type NextPiece } from '../../state/shards/pieces.js';
 import { neededBytesOf, spareBytesOf } from '../../state/shards/room.js';
+import { finishUpgradeAdvice } from '../../state/versions.js';
 import { invalidArgument, logCallError } from '../requests/call-errors.js';
 import type { UpgradePhase } from '../membership/closed-phase.js';
 import { RequestSampler } from './request-sampler.js';
@@ -216,7 +217,7 @@ export class LocalGroup {
     if (problem !== undefined) throw invalidArgument('BAD_REQUEST', problem);
     const piece = command.kind?.$case === 'step' ? command.kind.value.piece : undefined;
     if (!state.version.keepsRequests && piece !== undefined && needsKeptRequests(piece))
-      throw shardsRefused(notUpgraded);
+      throw shardsRefused(`the request ids of these keys need a later state version; ${finishUpgradeAdvice}`);
     const expired = new Cancellation();
     const timer = settings.clock.timer(proposalTimeoutMs, () => expired.abort());
     const ended = anySignal(expired, closing);

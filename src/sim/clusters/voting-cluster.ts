@@ -31,6 +31,7 @@ import { Replacement } from './replacement.js';
 import { isExcused, isFinal } from './server-errors.js';
 import type { OpenTransport, SimulatedReplica } from './simulated-engine.js';
 import { InstalledSoftware } from './software.js';
+import { Upgrades } from './upgrades.js';
 import { SimulatedApi } from './api.js';
 import {
   differenceBetween,
@@ -54,6 +55,7 @@ const trailLimits = { limitBytes: Infinity, fileBytes: 8000, queueBytes: 24_000 
 const shortDistanceSlots = 20;
 
 const helloIntervalMs = 500;
+const shortUpgradeWaitMs = 1000;
 const roundTimeoutMs = 1000;
 const electionTimeoutMs = 100;
 const attemptTimeoutMs = 1000;
@@ -75,6 +77,8 @@ export class VotingCluster implements SimulatedCluster, Operator {
   readonly #members: readonly Member[];
   readonly #periods: VotingPeriod[] = [];
   #period: VotingPeriod;
+  /** Undefined unless the cluster has begun with an earlier release. */
+  readonly #upgrades: Upgrades | undefined;
   /** The period that a restore ends, until the next cluster serves. */
   #restoredPeriod: VotingPeriod | undefined;
   /** Processes that have reported a fatal error. */
@@ -100,6 +104,14 @@ export class VotingCluster implements SimulatedCluster, Operator {
     const { earlierStateVersion: stateVersion = stateVersions.maximum, clockJumpsMs = 0 } = options;
     if (stateVersion < oldestServedVersion)
       this.earlierWrites = new EarlierWrites({ simulation, hosts: this.#hosts, stateVersion, clockJumpsMs });
+    if (options.earlierStateVersion !== undefined)
+      this.#upgrades = new Upgrades({
+        simulation,
+        hosts: this.#hosts,
+        waitMs: options.upgradeWaitMs ?? shortUpgradeWaitMs,
+        clockJumpsMs,
+        isFinishedByCommand: options.finishesUpgrade === true,
+      });
     this.#period = this.#beginPeriod({ initial: [] });
   }
 
@@ -123,6 +135,7 @@ export class VotingCluster implements SimulatedCluster, Operator {
     if (staysDown(host)) return;
     const process = machine.startProcess();
     const isEarlier = this.software.on(machine).maximumStateVersion < oldestServedVersion;
+    this.#upgrades?.onStart(machine, this.software.on(machine).maximumStateVersion);
     process.after(0, () => {
       this.#open(host, process).then(
         (running) => {
@@ -326,7 +339,10 @@ export class VotingCluster implements SimulatedCluster, Operator {
     if (replaced !== undefined) return `the replica on ${replaced.machine.host} has not been replaced yet`;
     if (!this.#period.voters.isSettled) return 'the membership change has not completed';
     if (this.earlierWrites?.pendingReason !== undefined) return this.earlierWrites.pendingReason;
-    return differenceBetween(machines.map((machine) => this.#hostOf(machine)));
+    return (
+      differenceBetween(machines.map((machine) => this.#hostOf(machine))) ??
+      this.#upgrades?.pendingReason(machines.flatMap((machine) => this.replicaOn(machine) ?? []))
+    );
   }
 
   areTrailsChecked(machines: readonly Machine[]): boolean {
@@ -388,6 +404,7 @@ export class VotingCluster implements SimulatedCluster, Operator {
       sessionParameters: this.#options.sessionParameters,
       proposedLimits: this.#options.proposedLimits,
       ...installation,
+      upgradeWaitMs: this.#options.upgradeWaitMs ?? shortUpgradeWaitMs,
       directory,
       trail: trails && { ...trailLimits, disk: host.machine.disk },
       rebuild: false,
@@ -419,6 +436,7 @@ export class VotingCluster implements SimulatedCluster, Operator {
           recording?.add({ kind: 'applied', host: host.machine.host, slot, commands });
           voters.observe(slot, commands, results);
           applyOrder.observe(slot, commands, results);
+          this.#upgrades?.onApplied(results);
           this.earlierWrites?.onApplied(commands, results);
           this.#options.onApplied?.(slot, commands, results);
         },

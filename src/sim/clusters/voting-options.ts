@@ -48,6 +48,10 @@ export interface VotingClusterOptions
   readonly earlierStateVersion?: number | undefined;
   /** The sum of the steps that clocks take in the run. Default: 0. */
   readonly clockJumpsMs?: number;
+  /** The time from the upgrade of the last member to the raise of the state version. Default: a second. */
+  readonly upgradeWaitMs?: number;
+  /** Whether an operator finishes the upgrade as soon as the cluster accepts that. */
+  readonly finishesUpgrade?: boolean;
   readonly onApplied?: ApplyObserver;
   /** See R17. Default: far less than in production, which also limits the slots in flight. */
   readonly changeDistanceSlots?: number;

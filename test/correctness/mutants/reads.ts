@@ -246,11 +246,12 @@ export const readMutants: readonly Mutant[] = [
     name: 'state-version-raised-early',
     rule: 'R14: a later state version is proposed only when all members support it',
     engine,
+    detectedBy: 'replica/membership/upgrade-wait',
     edits: [
       {
         file: 'replica/membership/state-version.js',
-        find: 'Math.min(maximum, ...supported)',
-        replace: 'maximum',
+        find: 'if (earlier.length > 0)',
+        replace: 'if (false)',
       },
     ],
   },

@@ -126,6 +126,13 @@ export const upgradeMutants: readonly Mutant[] = [
     edits: [{ file: 'state/machine.js', find: 'this.#state.limits = built.limits;', replace: '' }],
   },
   {
+    name: 'upgrade-not-awaited',
+    rule: 'R14: without an operator, the state version rises only after every member has waited',
+    engine: 'omnipaxos',
+    detectedBy: 'replica/membership/upgrade-wait',
+    edits: [{ file: 'replica/membership/state-version.js', find: ': longestRest(members)', replace: ': 0' }],
+  },
+  {
     name: 'state-version-not-held',
     rule: 'R14: one replica that holds the state version keeps the cluster from raising it',
     engine: 'omnipaxos',

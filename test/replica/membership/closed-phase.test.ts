@@ -229,6 +229,9 @@ for (const engine of ['omnipaxos', 'paxos'] as const)
       start(latestRelease, 1, 2, 3);
       await untilServing(1, 2, 3);
       await cluster.until(() => cluster.isRegistered);
+      await cluster.until(
+        () => cluster.replica(1).status().stateVersion === latestRelease.maximumStateVersion,
+      );
       expect(cluster.cluster.replace(cluster.machine(3))).to.equal(true);
       cluster.machine(3).injectedFaults.add('lost-directory');
       stop(3);

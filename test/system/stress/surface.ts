@@ -83,7 +83,7 @@ export const methodNames: Readonly<Record<string, readonly string[]>> = {
     'CloseSession',
     'Describe',
   ],
-  'synod.members.v1.MembersService': ['Change', 'Reserve', 'SetPolicy'],
+  'synod.members.v1.MembersService': ['Change', 'Reserve', 'SetPolicy', 'FinishUpgrade'],
   'synod.shard.v1.ShardService': [
     'Join',
     'Leave',

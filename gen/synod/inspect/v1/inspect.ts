@@ -141,7 +141,14 @@ export interface GetStatusResponse {
    * Whether the quota or a client has raised the alarm NOSPACE. Absent in version 0.7.0
    * and earlier.
    */
-  hasSpaceAlarm?: boolean | undefined;
+  hasSpaceAlarm?:
+    | boolean
+    | undefined;
+  /**
+   * Time until the state version rises to max_state_version, if all members keep
+   * running. Absent if that version is active, or a member holds it back.
+   */
+  stateVersionRisesInMs?: number | undefined;
 }
 
 /** Move is the state of a move from or to etcd. */
@@ -477,6 +484,7 @@ function createBaseGetStatusResponse(): GetStatusResponse {
     accessHash: undefined,
     holdsStateVersion: undefined,
     hasSpaceAlarm: undefined,
+    stateVersionRisesInMs: undefined,
   };
 }
 
@@ -589,6 +597,9 @@ export const GetStatusResponse: MessageFns<GetStatusResponse> = {
     }
     if (message.hasSpaceAlarm !== undefined) {
       writer.uint32(312).bool(message.hasSpaceAlarm);
+    }
+    if (message.stateVersionRisesInMs !== undefined) {
+      writer.uint32(320).uint64(message.stateVersionRisesInMs);
     }
     return writer;
   },
@@ -892,6 +903,14 @@ export const GetStatusResponse: MessageFns<GetStatusResponse> = {
             }
 
             message.hasSpaceAlarm = reader.bool();
+            continue;
+          }
+          case 40: {
+            if (tag !== 320) {
+              break;
+            }
+
+            message.stateVersionRisesInMs = longToNumber(reader.uint64());
             continue;
           }
         }

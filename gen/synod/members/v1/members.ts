@@ -65,6 +65,20 @@ export interface SetPolicyRequest {
 export interface SetPolicyResponse {
 }
 
+export interface FinishUpgradeRequest {
+  /** Unless it is empty, a replica of another cluster or group refuses the call. */
+  clusterId: string;
+  /** Only checks whether the state version can be raised. */
+  dryRun: boolean;
+}
+
+export interface FinishUpgradeResponse {
+  /** The state version before the call. */
+  previousStateVersion: number;
+  /** The state version that is active now, or would be without dry_run. */
+  stateVersion: number;
+}
+
 function createBaseChangeRequest(): ChangeRequest {
   return { add: [], remove: [], returnWhenAccepted: undefined };
 }
@@ -416,6 +430,120 @@ export const SetPolicyResponse: MessageFns<SetPolicyResponse> = {
   },
 };
 
+function createBaseFinishUpgradeRequest(): FinishUpgradeRequest {
+  return { clusterId: "", dryRun: false };
+}
+
+export const FinishUpgradeRequest: MessageFns<FinishUpgradeRequest> = {
+  encode(message: FinishUpgradeRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.clusterId !== "") {
+      writer.uint32(10).string(message.clusterId);
+    }
+    if (message.dryRun !== false) {
+      writer.uint32(16).bool(message.dryRun);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): FinishUpgradeRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseFinishUpgradeRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.clusterId = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.dryRun = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseFinishUpgradeResponse(): FinishUpgradeResponse {
+  return { previousStateVersion: 0, stateVersion: 0 };
+}
+
+export const FinishUpgradeResponse: MessageFns<FinishUpgradeResponse> = {
+  encode(message: FinishUpgradeResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.previousStateVersion !== 0) {
+      writer.uint32(8).uint64(message.previousStateVersion);
+    }
+    if (message.stateVersion !== 0) {
+      writer.uint32(16).uint64(message.stateVersion);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): FinishUpgradeResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseFinishUpgradeResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.previousStateVersion = longToNumber(reader.uint64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.stateVersion = longToNumber(reader.uint64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
 /**
  * MembersService changes the membership of a running cluster. InspectService lists
  * the members.
@@ -459,6 +587,21 @@ export const MembersServiceService = {
     responseSerialize: (value: SetPolicyResponse): Buffer => Buffer.from(SetPolicyResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): SetPolicyResponse => SetPolicyResponse.decode(value),
   },
+  /**
+   * FinishUpgrade raises the state version of this group now, also if members hold it.
+   * It is refused while a member is down or runs an earlier release. It returns when
+   * the running members have applied the version, and is safe to retry.
+   */
+  finishUpgrade: {
+    path: "/synod.members.v1.MembersService/FinishUpgrade" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: FinishUpgradeRequest): Buffer => Buffer.from(FinishUpgradeRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): FinishUpgradeRequest => FinishUpgradeRequest.decode(value),
+    responseSerialize: (value: FinishUpgradeResponse): Buffer =>
+      Buffer.from(FinishUpgradeResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): FinishUpgradeResponse => FinishUpgradeResponse.decode(value),
+  },
 } as const;
 
 export interface MembersServiceServer extends UntypedServiceImplementation {
@@ -475,6 +618,12 @@ export interface MembersServiceServer extends UntypedServiceImplementation {
   reserve: handleUnaryCall<ReserveRequest, ReserveResponse>;
   /** SetPolicy sets when the cluster replaces a lost voter automatically. */
   setPolicy: handleUnaryCall<SetPolicyRequest, SetPolicyResponse>;
+  /**
+   * FinishUpgrade raises the state version of this group now, also if members hold it.
+   * It is refused while a member is down or runs an earlier release. It returns when
+   * the running members have applied the version, and is safe to retry.
+   */
+  finishUpgrade: handleUnaryCall<FinishUpgradeRequest, FinishUpgradeResponse>;
 }
 
 export interface MembersServiceClient extends Client {
@@ -532,6 +681,26 @@ export interface MembersServiceClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: SetPolicyResponse) => void,
+  ): ClientUnaryCall;
+  /**
+   * FinishUpgrade raises the state version of this group now, also if members hold it.
+   * It is refused while a member is down or runs an earlier release. It returns when
+   * the running members have applied the version, and is safe to retry.
+   */
+  finishUpgrade(
+    request: FinishUpgradeRequest,
+    callback: (error: ServiceError | null, response: FinishUpgradeResponse) => void,
+  ): ClientUnaryCall;
+  finishUpgrade(
+    request: FinishUpgradeRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: FinishUpgradeResponse) => void,
+  ): ClientUnaryCall;
+  finishUpgrade(
+    request: FinishUpgradeRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: FinishUpgradeResponse) => void,
   ): ClientUnaryCall;
 }
 

@@ -100,6 +100,7 @@ const table: readonly (Row | string)[] = [
   'history k/ --prefix @',
   { line: 'undo --exact a --to $REVISION --yes @', before: 'del a @' },
   { line: 'compact 2 @', noOutput: 'it succeeds only once' },
+  'finish-upgrade @',
   'unprotect @',
   { line: 'lock name @ -- true', ...program },
   { line: 'elect name me @ -- true', ...program },
