@@ -12,6 +12,7 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
+import { lastRelease, releases } from './external/compatibility/releases.js';
 
 /** Words without a technical meaning here. docs/reference/glossary.md has the terms to use. */
 const bannedWords =
@@ -73,6 +74,19 @@ describe('tidy', () => {
             (line.match(bannedWords) ?? []).map((word) => `${path}:${index + 1} ${word}`),
           ),
       );
+    expect(found).to.deep.equal([]);
+  });
+
+  it('names the releases before the last one only in versions.md and the changelog', () => {
+    const names = releases.filter((one) => one !== lastRelease).flatMap(({ name, commit }) => [name, commit]);
+    // The digits of an address are no release.
+    const mention = new RegExp(
+      `(?<![\\d.])(${names.map((name) => RegExp.escape(name)).join('|')})(?!\\.?\\d)`,
+      'g',
+    );
+    const found = pages
+      .filter((page) => !['CHANGELOG.md', 'docs/reference/versions.md'].includes(page))
+      .flatMap((page) => (readFileSync(page, 'utf8').match(mention) ?? []).map((name) => `${page}: ${name}`));
     expect(found).to.deep.equal([]);
   });
 
