@@ -7,6 +7,7 @@ import type { EndpointStatus, ReachableStatus } from '../../../src/status/report
 import { runCommandLine } from '../../cli/fake-terminal.js';
 import { freePorts } from '../../support/free-ports.js';
 import type { ExitedProcess, TestProcess } from '../../support/process.js';
+import { runClient } from '../../support/run-client.js';
 import { hangLimitMs } from '../../support/run-settings.js';
 import { until } from '../../support/until.js';
 import type { Software } from './software.js';
@@ -14,6 +15,11 @@ import type { Software } from './software.js';
 const founders = [1, 2, 3];
 /** A few MiB are enough for snapshots and truncations with these limits. */
 export const shortLog = ['--log-limit-slots', '64', '--log-limit-bytes', '2MiB'];
+
+export async function finishUpgrade(endpoints: readonly string[]): Promise<void> {
+  const { exitCode, stderr } = await runClient(['finish-upgrade', '--endpoints', endpoints.join()]);
+  if (exitCode !== 0) throw new Error(`synod finish-upgrade: ${exitCode}: ${stderr}`);
+}
 
 /** Replica processes, each of any release, with the same command lines for all releases. */
 export class MixedCluster {
@@ -134,6 +140,7 @@ export class MixedCluster {
 
   /** Raises the state version to the latest one. All members must run the current release. */
   async finishUpgrade(): Promise<void> {
+    await this.watching(finishUpgrade(this.endpoints));
     await this.untilStateVersion(stateVersions.maximum);
   }
 

@@ -18,8 +18,8 @@ import { temporaryDirectory, type TemporaryDirectory } from '../../system/proces
 import { untilAllServe } from '../../support/all-serve.js';
 import { install } from '../../support/key-value-states.js';
 import { callOptions, RawClient } from '../../support/raw-client.js';
-import { until } from '../../support/until.js';
 import { history } from '../../trail/recorded.js';
+import { finishUpgrade } from './cluster.js';
 import {
   backupFile,
   expectedValues,
@@ -49,11 +49,8 @@ describe('compatibility with earlier versions', () => {
     try {
       await untilAllServe([replica]);
       await use(listen);
-      await until(
-        'the state version is raised',
-        5000,
-        () => replica.status().stateVersion === stateVersions.maximum || undefined,
-      );
+      await finishUpgrade([listen]);
+      expect(replica.status().stateVersion).to.equal(stateVersions.maximum);
     } finally {
       await replica.close();
     }
