@@ -1,7 +1,7 @@
 /**
- * This release serves nobody below state version 17, so it cannot play an earlier release to clients. These writers put their commands
+ * This release serves no client below state version 17, so it cannot play an earlier release to clients. These writers put their commands
  * into its log directly, in place of that release's API. They write until its last replica stops, which leaves open votes and different
- * ends of the log. The class then checks the closed phase: it serves nobody, adds nothing to the log but the raise, loses no acknowledged
+ * ends of the log. The class then checks the closed phase: it serves no client, adds nothing to the log but the raise, loses no acknowledged
  * write, and takes no time from a lease.
  */
 
@@ -76,7 +76,10 @@ export class EarlierWrites {
     const { state } = replica.group.options;
     table.onResponse = (path) => {
       if (state.stateVersion < oldestServedVersion)
-        this.#report('a closed replica serves nobody', `${path} was served at version ${state.stateVersion}`);
+        this.#report(
+          'a closed replica serves no client',
+          `${path} was served at version ${state.stateVersion}`,
+        );
     };
     replica.phase.whenOpen(() => {
       for (const [key, appended] of this.#acknowledged) {

@@ -53,7 +53,7 @@ export interface ApplyResponse {
   lastStep: number;
   /** The cluster is empty, or holds an unfinished import that has not fenced its source. */
   canBegin: boolean;
-  /** The state version is at least 16, and so has the steps from `fence` on. */
+  /** Always true. The commands of 0.7.0 require it. */
   canFence: boolean;
   changeover?: Changeover | undefined;
   source?:
@@ -72,7 +72,7 @@ export interface ApplyResponse {
   hasAccessFile: boolean;
   /** Number of prefixes that have a quota. */
   quotaCount: number;
-  /** The state version is at least 17, and so records whether a fence has held. */
+  /** Always true. A release that omits it cannot record whether a fence has held. */
   canWatch: boolean;
   /**
    * Where the relays in `relays` lead. A relay that has opened before state version 17 is missing.

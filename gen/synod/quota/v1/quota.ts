@@ -31,7 +31,7 @@ export interface SetRequest {
   rateBytesPerSecond?:
     | number
     | undefined;
-  /** The total by which small updates of existing keys may exceed `limit_bytes`. It needs state version 16. */
+  /** The total by which small updates of existing keys may exceed `limit_bytes`. */
   headroomBytes?: number | undefined;
 }
 
