@@ -1,11 +1,10 @@
 import type { KeptRequestLimits, SessionParameters } from '../state/limits.js';
 import type { AnyEngineName } from '../replica/engine/engine.js';
-import { oldestServedVersion } from '../replica/membership/closed-phase.js';
 import type { LimitsProposal } from '../replica/membership/handshake.js';
 import type { LogLimits } from '../replica/snapshots/compactor.js';
 import { seededRandom, type Random } from '../runtime/random.js';
 import type { SliceLimits } from '../runtime/time-slices.js';
-import { stateVersions } from '../state/versions.js';
+import { oldestServedVersion, stateVersions } from '../state/versions.js';
 import { drawArchiveFaults } from './archive/schedule.js';
 import type { DiskLatency } from './core/machine.js';
 import { deriveSeed } from './core/simulation.js';

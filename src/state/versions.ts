@@ -1,5 +1,7 @@
 import { rulesOf } from './upgrade/thresholds.js';
 
+export { oldestServedVersion } from './upgrade/thresholds.js';
+
 /** The rules of one version of the replicated state (R14). Code tests these properties and never the number. */
 export type StateVersion = Readonly<ReturnType<typeof rulesOf>>;
 

@@ -20,11 +20,9 @@ import { Listeners } from '../../runtime/events.js';
 import type { Logger } from '../../runtime/logger.js';
 import { encodeCommand } from '../../state/parts/command.js';
 import type { KeyValueStateMachine } from '../../state/machine.js';
-import { stateVersions } from '../../state/versions.js';
+import { oldestServedVersion, stateVersions } from '../../state/versions.js';
 import type { Hello, HelloProtocol, PeerStanding } from './handshake.js';
 import { named } from './operations.js';
-
-export const oldestServedVersion = 17;
 
 const pollMs = 50;
 

@@ -1,7 +1,6 @@
 import type { PeerRegistry } from '../../replicated-log/peer-registry.js';
 import type { KeyValueStateMachine } from '../../state/machine.js';
-import { stateVersions } from '../../state/versions.js';
-import { oldestServedVersion } from './closed-phase.js';
+import { oldestServedVersion, stateVersions } from '../../state/versions.js';
 import type { Hello } from './handshake.js';
 
 interface Settings extends Pick<Hello, 'members' | 'sessionParameters' | 'proposedLimits' | 'listing'> {

@@ -5,7 +5,6 @@
  * write, and takes no time from a lease.
  */
 
-import { oldestServedVersion } from '../../replica/membership/closed-phase.js';
 import type { Replica } from '../../replica/replica.js';
 import { Cancellation } from '../../runtime/cancellation.js';
 import type { Random } from '../../runtime/random.js';
@@ -13,7 +12,7 @@ import { decodeCommand, encodeCommand } from '../../state/parts/command.js';
 import type { StoreOperation } from '../../state/mvcc/operation.js';
 import type { LeaseId } from '../../state/mvcc/version.js';
 import type { Command, Result, Session } from '../../state/operation.js';
-import { stateVersionOf } from '../../state/versions.js';
+import { oldestServedVersion, stateVersionOf } from '../../state/versions.js';
 import type { SimulatedProcess } from '../core/process.js';
 import type { Simulation } from '../core/simulation.js';
 import type { SimulatedApi } from './api.js';

@@ -1,11 +1,11 @@
 import { BaseClerk } from '../../client/base-clerk.js';
 import { inOneCluster } from '../../client/endpoints/cluster-binding.js';
 import { RoundRobinSelector } from '../../client/endpoints/round-robin-selector.js';
-import { stateVersions } from '../../state/versions.js';
+import { oldestServedVersion, stateVersions } from '../../state/versions.js';
 import { openDataDirectory, type DataDirectory } from '../../replica/directory/data-directory.js';
 import type { EngineName } from '../../replica/engine/engine.js';
 import { ForeignCluster, RemovedFromCluster } from '../../replica/membership/admission.js';
-import { EarlierRelease, oldestServedVersion } from '../../replica/membership/closed-phase.js';
+import { EarlierRelease } from '../../replica/membership/closed-phase.js';
 import type { Replica } from '../../replica/replica.js';
 import type { ReplicaSettings } from '../../replica/replica-options.js';
 import { InvariantViolation } from '../../replicated-log/errors.js';

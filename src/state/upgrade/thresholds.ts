@@ -5,6 +5,9 @@
  * A threshold of a released version must never change: replicas of different releases apply the same log and compare digests.
  */
 
+/** A replica of a voting engine is closed to clients below this version, so only state/ needs the flags up to it. */
+export const oldestServedVersion = 17;
+
 /** By state version, from 1 on. The last entry also holds for all later versions. */
 const snapshotFormats = [1, 1, 1, 2, 3, 4, 5];
 const digestLengths = [48, 56, 56, 124, 132, 140, 148];
