@@ -81,11 +81,11 @@ export const invalidArgument = (
   message: string,
 ): CallError => new CallError({ code: 'INVALID_ARGUMENT', reason, message });
 
-export const notRemembered = (): CallError =>
+export const notRemembered = (remedy: string = finishUpgradeAdvice): CallError =>
   new CallError({
     code: 'UNIMPLEMENTED',
     reason: 'NOT_AVAILABLE',
-    message: `not executed: the state version of the cluster does not record request ids, or their start, so a retry would execute the write again; ${finishUpgradeAdvice}`,
+    message: `not executed: the state version of the cluster does not record request ids, or their start, so a retry would execute the write again; ${remedy}`,
   });
 
 export const startInFuture = (aheadMs: number): CallError =>
