@@ -325,6 +325,7 @@ export const fieldKinds: Readonly<Record<string, Readonly<Record<string, Kind>>>
   'synod.kv.v1.CloseSessionRequest': { client_id: 'number' },
   'synod.kv.v1.DescribeRequest': { wants_history_id: 'any' },
   'synod.members.v1.ChangeRequest': { add: 'unknownId', remove: 'unknownId', return_when_accepted: 'any' },
+  'synod.members.v1.FinishUpgradeRequest': { cluster_id: 'text', dry_run: 'any' },
   'synod.members.v1.ReserveRequest': { peer_address: 'peerAddress' },
   'synod.members.v1.SetPolicyRequest': { replace_after_ms: 'longTimeMs' },
   'synod.shard.v1.JoinRequest': {
