@@ -96,7 +96,12 @@ const { metafile, outputFiles } = await build({
 
 /** esbuild splits only ES modules, and only a script has a code cache. */
 async function scriptOf(chunk) {
-  const { code } = await transform(chunk, {
+  // The conversion would call two getters at each use of a name from another chunk. Copies are safe here too.
+  const withCopies = chunk.replace(
+    /^import \{([^}]*)\} from ("\.[^"]+");$/gm,
+    (_, list, path) => `const {${list.replaceAll(' as ', ': ')}} = require(${path});`,
+  );
+  const { code } = await transform(withCopies, {
     // This name gives a default import the meaning that it has in Node.js.
     sourcefile: 'chunk.mjs',
     format: 'cjs',
