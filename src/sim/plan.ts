@@ -138,7 +138,7 @@ export function drawPlan(options: SimulationOptions): Plan {
   const drawnFaults = archive
     ? drawArchiveFaults(random, safetyPhaseMs)
     : drawFaults({ engine, replicas, groups, faultPolicy, changesMembers, safetyPhaseMs, random });
-  const { faults, earlierStateVersion } = drawUpgrade(drawnFaults, options);
+  const { faults, earlierStateVersion } = drawUpgrade(drawnFaults, seed);
   // Earlier state versions take no start, and replicas send ids without one to other groups. Such ids need a whole minute.
   const forgetsRequests =
     engine !== 'primary-backup' &&
@@ -194,10 +194,7 @@ export function drawPlan(options: SimulationOptions): Plan {
  * Half of the upgrades begin below the oldest version that serves clients. They come early in the run, so that clients get responses
  * afterwards, and a third of them is rolling by mistake.
  */
-function drawUpgrade(
-  faults: readonly Fault[],
-  { seed, onlyFaults }: SimulationOptions,
-): Pick<Plan, 'faults' | 'earlierStateVersion'> {
+function drawUpgrade(faults: readonly Fault[], seed: number): Pick<Plan, 'faults' | 'earlierStateVersion'> {
   const upgrade = faults.find(({ kind }) => kind === 'upgrade');
   if (upgrade === undefined) return { faults, earlierStateVersion: undefined };
   const random = seededRandom(deriveSeed(seed, 'earlier software'));
@@ -211,10 +208,8 @@ function drawUpgrade(
   const moved = faults
     .map((fault) => (fault === upgrade ? early : fault))
     .sort((one, other) => one.atMs - other.atMs);
-  // Without its upgrade, such a cluster would never serve.
-  const isUpgraded = onlyFaults?.includes(moved.indexOf(early)) ?? true;
   const unserved = stateVersions.minimum + random.below(oldestServedVersion - stateVersions.minimum);
-  return { faults: moved, earlierStateVersion: isUpgraded ? unserved : oldestServedVersion };
+  return { faults: moved, earlierStateVersion: unserved };
 }
 
 const replicasAddedFor = (engine: AnyEngineName, seed: number): number =>

@@ -256,6 +256,11 @@ class Run {
 
   /** After the last fault every call must end, and all live replicas must converge. */
   async #livenessPhase(): Promise<void> {
+    const { faults, enabledFaults } = this.#plan;
+    const upgrade = faults.findIndex(({ kind }) => kind === 'upgrade');
+    // The search for a smaller schedule can leave out the upgrade, without which an old cluster would never serve.
+    if (upgrade >= 0 && !enabledFaults.includes(upgrade))
+      this.#nemesis.begin({ kind: 'upgrade', atMs: this.#simulation.time.nowMs, durationMs: 0, seed: 0 });
     const live = this.#nemesis.end();
     this.#isHealed = true;
     this.#clients.endThinkTime();

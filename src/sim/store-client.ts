@@ -26,14 +26,13 @@ const watchMs = [500, 8000] as const;
 /** Pause after an error, and between two looks for a versioned store. */
 const pauseMs = 500;
 
-/** Errors that a store may answer to correct requests. `NOT_AVAILABLE`: the cluster still has earlier software. */
+/** Errors that a store may answer to correct requests. */
 const expectedReasons: readonly (CallReason | undefined)[] = [
   'REQUEST_EXPIRED',
   'RESPONSE_LOST',
   'START_IN_FUTURE',
   undefined,
   'REVISION_COMPACTED',
-  'NOT_AVAILABLE',
   'QUOTA_EXCEEDED',
   'UNKNOWN',
 ];
@@ -77,7 +76,6 @@ export class SimulatedStoreClient {
   readonly #random: Random;
   readonly #store: StoreClient;
   readonly #workload: StoreWorkload;
-  readonly #selector: RoundRobinSelector;
   #callsLeft: number;
   #watch: (RunningWatch & { readonly ending: AbortController }) | undefined;
   /** Streams opened for the present watch. */
@@ -94,8 +92,8 @@ export class SimulatedStoreClient {
     const random = simulation.randomFor(name);
     this.#random = random;
     const observed = connections.map((connection) => withWatchHook(connection, () => this.#onStream()));
-    this.#selector = new RoundRobinSelector(inOneCluster(observed, clock), random);
-    this.#store = newStoreClient(this.#selector, clock, random, new Cancellation());
+    const selector = new RoundRobinSelector(inOneCluster(observed, clock), random);
+    this.#store = newStoreClient(selector, clock, random, new Cancellation());
     this.#workload = new StoreWorkload({ random, prefix: storePrefix, client: name });
   }
 
@@ -224,9 +222,6 @@ export class SimulatedStoreClient {
       const isFromBefore = error.reason === 'REVISION_IN_FUTURE' && recorder() !== before;
       if (!isFromBefore && !expectedReasons.includes(error.reason)) throw error;
       this.#options.simulation.counters.add('versioned store: calls without an answer');
-      // A replica that takes no part any more never learns of an upgrade.
-      if (error.reason === 'NOT_AVAILABLE')
-        this.#selector.prefer(this.#selector.after(this.#selector.preferred));
     }
   }
 }

@@ -15,10 +15,9 @@ import type { Command, Result, Session } from '../../state/operation.js';
 import { oldestServedVersion, stateVersionOf } from '../../state/versions.js';
 import type { SimulatedProcess } from '../core/process.js';
 import type { Simulation } from '../core/simulation.js';
+import { earlierPrefix } from '../monitors/store-changes.js';
 import type { SimulatedApi } from './api.js';
 import { replicaOf, type Host, type RunningReplica } from './voting-host.js';
-
-export const earlierPrefix = 'earlier/';
 
 const writerCount = 3;
 const writesPerWriter = 60;

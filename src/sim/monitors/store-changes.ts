@@ -13,6 +13,8 @@ import { Listeners } from '../../runtime/events.js';
 export const storePrefix = 'versioned/';
 /** Prefix of the keys with leases. */
 export const leasedPrefix = 'leased/';
+/** Prefix of the keys that an earlier release has written. Its log names no callers. */
+export const earlierPrefix = 'earlier/';
 
 /**
  * All changes of the versioned store, as the first replica applied them. Shows which writes without an answer ran, even if no client

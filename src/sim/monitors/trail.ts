@@ -6,10 +6,10 @@ import { isTombstone, type Version } from '../../state/mvcc/version.js';
 import { allKeys } from '../../state/mvcc/spans.js';
 import { changeOf, parseLine, type Fields } from '../../trail/lines.js';
 import type { Trail } from '../../trail/trail.js';
-import { earlierPrefix } from '../clusters/earlier-writes.js';
 import type { Machine } from '../core/machine.js';
 import type { Simulation } from '../core/simulation.js';
 import type { SentWrites } from './sent-writes.js';
+import { earlierPrefix } from './store-changes.js';
 import { TrailTimes } from './trail-times.js';
 
 /** After these events, a snapshot can cover slots that the trail lacks. */

@@ -37,6 +37,38 @@ export const upgradeMutants: readonly Mutant[] = [
     },
     { file: 'replica/participation.js', find: 'if (!phase.isOpen)', replace: 'if (false)' },
   ),
+  directed(
+    'lease-clock-runs-while-closed',
+    'the lease clock stands still below version 17',
+    {
+      file: 'replica/life-cycle.js',
+      find: 'phase.run().catch(run.fail);',
+      // The earlier release of the simulator stays as it is.
+      replace:
+        'phase.run().catch(run.fail); if (this.parts.settings.overrides.maximumStateVersion >= 17) this.parts.leaseExpiry.start();',
+    },
+    {
+      file: 'replica/wiring.js',
+      find: 'isServing: core.participation.participates, log,',
+      replace: 'isServing: () => true, log,',
+    },
+  ),
+  {
+    ...directed('shard-duties-while-closed', 'a closed group does nothing for its shards', {
+      file: 'replica/shards/duties.js',
+      find: 'phase.whenOpen(',
+      replace: '((start) => start())(',
+    }),
+    detectedBy: 'api/shards/closed-group',
+  },
+  {
+    ...directed('open-to-other-groups', 'a closed group serves no other group', {
+      file: 'api/store-methods.js',
+      find: 'all.peerMethods.map(gated)',
+      replace: 'all.peerMethods',
+    }),
+    detectedBy: 'api/shards/closed-group',
+  },
   directed('closed-by-dead-member', 'a majority suffices for the raise to 17', {
     file: phase,
     find: 'includesMajority(epoch, inContact)',
