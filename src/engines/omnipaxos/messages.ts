@@ -52,8 +52,8 @@ export interface ProbeReply {
   readonly number: number;
   /** Whether the sender leads, or follows a live leader that has not fallen silent. */
   readonly hearsLeader: boolean;
-  /** Of the sender's own links. */
-  readonly quality: Quality;
+  /** Of the sender's own links. Default: steady. */
+  readonly quality?: Quality;
   readonly report: DelayReport;
   /** Responds to padding, and tests the other direction. */
   readonly padding?: Uint8Array;

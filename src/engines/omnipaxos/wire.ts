@@ -55,7 +55,7 @@ const entriesToWire = ({ ballot, values }: { ballot: Ballot; values: readonly Ui
 const probeReplyToWire = ({
   number,
   hearsLeader,
-  quality,
+  quality = 'steady',
   report,
   padding,
 }: ProbeReply): ProbeReplyMessage => ({

@@ -202,7 +202,7 @@ export class Judge {
     send(to, { kind: 'probe-reply', number, hearsLeader, quality, report: { slow, prompt, cause }, ...echo });
   }
 
-  #onReply(from: ReplicaId, { number, hearsLeader, quality, report }: ProbeReply): void {
+  #onReply(from: ReplicaId, { number, hearsLeader, quality = 'steady', report }: ProbeReply): void {
     const link = this.#linkTo(from);
     link.onResponse(number);
     link.hearsLeader = hearsLeader;
