@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import type { Probe, SlowCause } from '../../../src/engines/omnipaxos/messages.js';
+import { replicaId } from '../../../src/replicated-log/ids.js';
 import { follower, leader, me, ScriptedJudge } from './scripted-judge.js';
 
 /** The delay of a link that carries this many bytes in a millisecond. */
@@ -130,6 +131,14 @@ describe('The judge of a follower', () => {
         loseLeader('disconnected');
         expect(script.timeoutsUntilClaim()).to.equal(0);
       });
+
+    it('does not leave the claim to a learner', () => {
+      script.follower.quality = 'lossy';
+      pasts.lossy();
+      loseLeader('disconnected');
+      const learner = replicaId(4);
+      expect(script.judge.verdict(new Set([follower, learner]))).to.equal('claim');
+    });
 
     it('waits with lossy links if the connection to the leader has timed out, although the peer has no better ones', () => {
       script.follower.quality = 'lossy';

@@ -220,9 +220,9 @@ export class Judge {
         return isConnected && responding.has(leader) ? 'resigned' : 'alive-for-peer';
       if (isConnected || (leader !== undefined && this.#linkTo(leader).hasTimedOut)) return 'missing';
       const better = qualities.slice(0, qualities.indexOf(this.#ownQuality(responding)));
-      const hasBetterPeer = responding
-        .values()
-        .some((id) => better.includes(this.#linkTo(id).reportedQuality));
+      const hasBetterPeer = this.#followers().some(
+        (id) => responding.has(id) && better.includes(this.#linkTo(id).reportedQuality),
+      );
       return hasBetterPeer ? 'gone-for-peer' : 'gone';
     }
     if (leader === undefined || leader !== this.#term.leader || this.#pauseLeftTimeouts > 0) return 'alive';

@@ -6,7 +6,7 @@ export type Quality = (typeof qualities)[number];
 /**
  * Unless the leader is `alive` or `slow`, a heartbeat round has ended without it. If a peer still hears a leader, it is `alive-for-peer`,
  * or `resigned` if it has responded that it cannot lead. Otherwise it is `missing`, unless its connection closed while it was responding,
- * as that of a crashed process does. It is then `gone`, or `gone-for-peer` if a responding peer has better links than this follower.
+ * as that of a crashed process does. It is then `gone`, or `gone-for-peer` if a responding voter has better links than this follower.
  */
 export type LeaderState =
   | 'alive'
