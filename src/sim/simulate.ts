@@ -240,7 +240,7 @@ class Run {
       if (fault !== undefined) time.schedule(beginMs + fault.atMs, () => this.#nemesis.begin(fault));
     }
     this.#restartStoppedServers();
-    this.#clients.start();
+    this.#startClients();
     this.#storeClients.start();
     this.#lockClients.start();
     this.#accessTester.start();
@@ -288,6 +288,14 @@ class Run {
           this.#cluster.areTrailsChecked?.(stillLive()) === false ? 'a trail is still behind' : undefined,
         livenessLimitMs,
       );
+  }
+
+  /** These clients have a fixed number of calls, which a closed cluster would waste. The other clients call it meanwhile. */
+  #startClients(): void {
+    const { time } = this.#simulation;
+    if (this.#cluster.isClosed === true)
+      time.schedule(time.nowMs + pollIntervalMs, () => this.#startClients());
+    else this.#clients.start();
   }
 
   /** Restarts servers that stopped themselves, periodically. */

@@ -73,6 +73,8 @@ export interface SimulatedCluster {
   readonly leased?: Pick<StoreChanges, 'leasedChanges' | 'leasedKeys'>;
   /** Whether every server serves requests, so that faults may begin. */
   readonly isUp: boolean;
+  /** Whether the cluster is still below the oldest state version that serves clients. */
+  readonly isClosed?: boolean;
   /** Checks the invariants; called after each event on the machine. */
   checkInvariants(machine: Machine): void;
   /** Why these machines have not converged to one state; undefined once they have. */

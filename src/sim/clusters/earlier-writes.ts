@@ -62,6 +62,10 @@ export class EarlierWrites {
     this.#process.end();
   }
 
+  get isClosed(): boolean {
+    return !this.#hasEnded && this.#raisedAtMs === undefined;
+  }
+
   /** Undefined once all leases have expired. */
   get pendingReason(): string | undefined {
     if (this.#hasEnded || this.#leases.size === 0) return undefined;

@@ -123,6 +123,10 @@ export class VotingCluster implements SimulatedCluster, Operator {
     return this.#hosts.every(({ running }) => running !== undefined && isUp(running));
   }
 
+  get isClosed(): boolean {
+    return this.earlierWrites?.isClosed === true;
+  }
+
   get isRestoring(): boolean {
     if ((this.#restoredPeriod ?? this.#period) !== this.#period && this.isUp)
       this.#restoredPeriod = undefined;
