@@ -20,11 +20,21 @@ function directChannel(channel: Client): DirectChannel | undefined {
 
 const identity = (bytes: Buffer): Buffer => bytes;
 
+const interceptedCall = (channel: Client, path: string): Call<Buffer, Buffer> =>
+  unaryCall(channel, { path, requestSerialize: identity, responseDeserialize: identity });
+
 /** A unary method with encoded messages, on the connection of the streams. Of the options, only the timeout applies. */
 export function byteCall(channel: Client, path: string): Call<Buffer, Buffer> {
-  const intercepted = unaryCall(channel, { path, requestSerialize: identity, responseDeserialize: identity });
+  const intercepted = interceptedCall(channel, path);
   return (request, { timeoutMs }) =>
     directChannel(channel)?.request(path, request, timeoutMs) ?? intercepted(request, { timeoutMs });
+}
+
+/** As `byteCall`, with a deadline that the server sees. The timeout, the signal and `transferLimitMs` apply. */
+export function byteCallWithDeadline(channel: Client, path: string): Call<Buffer, Buffer> {
+  const intercepted = interceptedCall(channel, path);
+  return (message, options) =>
+    directChannel(channel)?.call({ path, message }, options) ?? intercepted(message, options);
 }
 
 /** Opens a bidirectional stream. Failures are reported in a later turn. */

@@ -114,3 +114,10 @@ export const clientCancelled = (): CallError =>
 
 /** An error that reaches the client as it is, whichever API it has called. */
 export class FinalError extends CallError {}
+
+export const noResponseWithin = (timeoutMs: number): CallError =>
+  new CallError({
+    code: 'DEADLINE_EXCEEDED',
+    reason: 'UNKNOWN',
+    message: `no response within ${Math.round(timeoutMs)} ms`,
+  });

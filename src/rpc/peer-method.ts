@@ -4,9 +4,10 @@ import type { ReplicaId } from '../replicated-log/ids.js';
 import { PeerRefusal, type PeerRegistry } from '../replicated-log/peer-registry.js';
 import type { CancelSignal } from '../runtime/cancellation.js';
 import { errorMessage } from '../runtime/errors.js';
+import { byteCallWithDeadline } from './byte-stream.js';
 import type { Call, StreamCall } from './call.js';
 import { CallError, type CallReason } from './call-error.js';
-import { streamCall, unaryCall } from './channel.js';
+import { streamCall } from './channel.js';
 import { serveReplyStream, serveUnary, type CallContext, type HandlerHooks } from './handlers.js';
 import type { Server } from './server.js';
 
@@ -178,11 +179,12 @@ export function peerCall<Body, Message, Reply, ReplyMessage>(
   request: Codec<Body, Message>,
   reply: Codec<Reply, ReplyMessage>,
 ): Call<Envelope<Body>, Envelope<Reply>> {
-  const call = recordingRefusals(registry, peer, unaryCall(channel, method));
+  const call = recordingRefusals(registry, peer, byteCallWithDeadline(channel, method.path));
   return async (envelope, options) => {
-    const answer = await call(request.write(envelope), { ...options, transferLimitMs });
+    const message = method.requestSerialize(request.write(envelope));
+    const answer = await call(message, { ...options, transferLimitMs });
     try {
-      return reply.read(answer);
+      return reply.read(method.responseDeserialize(answer));
     } catch (error) {
       throw registry.refuse('garbled', errorMessage(error), peer);
     }

@@ -5,7 +5,7 @@
 import { estimatedBytes } from '../runtime/bytes.js';
 import { Cancellation } from '../runtime/cancellation.js';
 import type { Call } from './call.js';
-import { CallError } from './call-error.js';
+import { noResponseWithin, type CallError } from './call-error.js';
 import { bulkBytes, type SlowLink } from './slow-link.js';
 
 const slowestBytesPerMs = 32;
@@ -44,8 +44,7 @@ export const waitingForLink =
     const cancel = (): void => attempt.abort();
     let expiry: CallError | undefined;
     const timer = link.timer(timeoutMs, () => {
-      const message = `no response within ${Math.round(timeoutMs)} ms`;
-      expiry = new CallError({ code: 'DEADLINE_EXCEEDED', reason: 'UNKNOWN', message });
+      expiry = noResponseWithin(timeoutMs);
       cancel();
     });
     signal?.addEventListener('abort', cancel);

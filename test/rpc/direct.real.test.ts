@@ -5,10 +5,11 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { OmniPaxosPeerServiceService as definition } from '../../gen/synod/omnipaxos/v1/omnipaxos.js';
 import { frameFlag, frameType } from '../../src/grpc-server/frames.js';
 import { encodeFields } from '../../src/grpc-server/hpack.js';
-import { byteCall } from '../../src/rpc/byte-stream.js';
+import { byteCall, byteCallWithDeadline } from '../../src/rpc/byte-stream.js';
 import { CallError } from '../../src/rpc/call-error.js';
 import { silenceCheckMs } from '../../src/rpc/connect.js';
 import { DirectChannel } from '../../src/rpc/direct/channel.js';
+import { Cancellation } from '../../src/runtime/cancellation.js';
 import { rejection } from '../support/rejection.js';
 import { serve, type Served } from '../support/served.js';
 import { frame, uint32 } from '../grpc-server/frame-client.js';
@@ -91,6 +92,10 @@ describe('unary calls without grpc-js', () => {
     cancelled = 0;
     served = await serve((server) => {
       server.add('/test/Echo', { request: 'single', handle: (message, call) => call.reply(message) });
+      server.add('/test/Timeout', {
+        request: 'single',
+        handle: (_, call) => call.reply(Buffer.from(call.metadata.get('grpc-timeout') ?? '')),
+      });
       server.add('/test/Empty', { request: 'single', handle: (_, call) => call.end({ code: 0 }) });
       server.add('/test/Hang', {
         request: 'single',
@@ -113,6 +118,45 @@ describe('unary calls without grpc-js', () => {
   it('reject an error, and a success without a response', async () => {
     expect((await rejection(call('Missing'), CallError)).code).to.equal('UNIMPLEMENTED');
     expect((await rejection(call('Empty'), CallError)).message).to.equal('the server sent no response');
+  });
+
+  it('send their deadline, which is the limit of the transfer for a long request', async () => {
+    const timeoutOf = async (bytes: number, timeoutMs: number) => {
+      const options = { timeoutMs, transferLimitMs: 600_000 };
+      return String(
+        await byteCallWithDeadline(served.channel, '/test/Timeout')(Buffer.alloc(bytes), options),
+      );
+    };
+    expect(await timeoutOf(1, 60_000)).to.equal('60000m');
+    expect(await timeoutOf(1, 50_000.5)).to.equal('50001m');
+    expect(await timeoutOf(20_000, 60_000)).to.equal('600000m');
+  });
+
+  it('end at their deadline or by their signal, also at the server', async () => {
+    const hang = byteCallWithDeadline(served.channel, '/test/Hang');
+    const signal = new Cancellation();
+    const codeOf = async (timeoutMs: number) =>
+      (await rejection(hang(Buffer.of(1), { timeoutMs, signal }), CallError)).code;
+    const running = codeOf(60_000);
+    await call('Echo');
+    signal.abort();
+    expect([await running, await codeOf(60_000)]).to.deep.equal(['CANCELLED', 'CANCELLED']);
+    await untilTrue('the call is cancelled', () => cancelled === 1);
+    expect((await rejection(hang(Buffer.of(1), { timeoutMs: 50 }), CallError)).code).to.equal(
+      'DEADLINE_EXCEEDED',
+    );
+  });
+
+  it('do not dial a dead server for each call, but dial it again', async () => {
+    let dials = 0;
+    const dial = () => Promise.reject(new Error(`refused ${(dials += 1)} times`));
+    const channel = new DirectChannel(dial, { scheme: 'http', authority: 'peer', receiveLimitBytes: 100 });
+    let calls = 0;
+    for (; dials < 3; calls += 1) {
+      const failed = channel.call({ path: '/test/Echo', message: Buffer.of(1) }, { timeoutMs: 60_000 });
+      expect((await rejection(failed, CallError)).code).to.equal('UNAVAILABLE');
+    }
+    expect(calls).to.be.above(dials);
   });
 
   it('outlast the limit of silence by pings, and are cancelled at the server when they time out', async () => {
