@@ -92,7 +92,10 @@ async function addCommands() {
 }
 
 async function finishProduct(work) {
-  await Promise.all([node('scripts/bundle.js', product.program), node('scripts/bundle-client.js')]);
+  await Promise.all([
+    node('scripts/bundle.js', product.program, '--chunks'),
+    node('scripts/bundle-client.js'),
+  ]);
   await addCommands();
   await writeFile('build/commit', execFileSync('/bin/sh', ['release/commit.sh']));
   if (work !== 'all') return;

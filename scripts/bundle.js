@@ -1,5 +1,5 @@
 // Replaces the given compiled program by a bundle with its bytecode, because Node.js needs most of a start to load and compile 800 modules.
-// The bundle is split at each dynamic import, so that a command reads only the chunks that it needs.
+// With --chunks, a second copy is split at each dynamic import, so that a command reads only the chunks that it needs.
 import { readFileSync } from 'node:fs';
 import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { basename, dirname, relative, resolve } from 'node:path';
@@ -8,6 +8,7 @@ import { chunkFolderOf, writeCodeCache } from '../build/src/nodejs/code-cache.js
 import { licensesOf, manifestOf } from './bundle-licenses.js';
 
 const entry = process.argv[2];
+const hasChunks = process.argv.includes('--chunks');
 const outdir = dirname(entry);
 const outfile = entry.replace(/\.js$/, '.bundle.cjs');
 const chunkFolder = chunkFolderOf(outfile);
@@ -77,56 +78,58 @@ const withoutSubprograms = {
   },
 };
 
-const { metafile, outputFiles } = await build({
+const common = {
   entryPoints: [entry],
-  outdir,
-  entryNames: basename(outfile, '.cjs'),
-  chunkNames: `${basename(chunkFolder)}/[name]-[hash]`,
-  outExtension: { '.js': '.cjs' },
   bundle: true,
-  splitting: true,
-  format: 'esm',
   platform: 'node',
   // grpc-js loads proto-loader only for services that Synod does not offer.
   external: [...Object.keys(dependencies).filter((name) => !bundled.includes(name)), '@grpc/proto-loader'],
-  metafile: true,
   write: false,
   plugins: [englishOnly, withoutSubprograms, modules],
-});
+};
+/** Only a script has a code cache. A module that is imported dynamically is still evaluated at its first use. */
+const asScript = { format: 'cjs', supported: { 'dynamic-import': false } };
 
-/** esbuild splits only ES modules, and only a script has a code cache. */
-async function scriptOf(chunk) {
-  // The conversion would call two getters at each use of a name from another chunk. Copies are safe here too.
-  const withCopies = chunk.replace(
-    /^import \{([^}]*)\} from ("\.[^"]+");$/gm,
-    (_, list, path) => `const {${list.replaceAll(' as ', ': ')}} = require(${path});`,
-  );
-  const { code } = await transform(withCopies, {
-    // This name gives a default import the meaning that it has in Node.js.
-    sourcefile: 'chunk.mjs',
-    format: 'cjs',
-    supported: { 'dynamic-import': false },
-    // These globals are accessors, which V8 would call at each use.
-    banner:
-      "(function (require, module, bundleUrl) { 'use strict'; const { Buffer, performance, process } = globalThis;",
-    footer: '})',
-  });
+async function writeScript(path, code) {
+  // These globals are accessors, which V8 would call at each use.
+  const script = `(function (require, module, bundleUrl) { 'use strict'; const { Buffer, performance, process } = globalThis;\n${code}})\n`;
   // esbuild leaves other characters in comments and regular expressions. One of them would double the memory of the source.
   const escaped = (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`;
-  return code.replace(/[\x80-\uffff]/g, escaped);
+  await writeFile(path, script.replace(/[\x80-\uffff]/g, escaped));
 }
 
+/** esbuild splits only ES modules, so each chunk is converted afterwards. */
+async function writeChunk({ path, text }) {
+  // The conversion would call two getters at each use of a name from another chunk. Copies are safe here too.
+  const withCopies = text.replace(
+    /^import \{([^}]*)\} from ("\.[^"]+");$/gm,
+    (_, list, from) => `const {${list.replaceAll(' as ', ': ')}} = require(${from});`,
+  );
+  // This name gives a default import the meaning that it has in Node.js.
+  await writeScript(path, (await transform(withCopies, { ...asScript, sourcefile: 'chunk.mjs' })).code);
+}
+
+const { metafile, outputFiles } = await build({ ...common, ...asScript, outfile, metafile: true });
+await writeScript(outfile, outputFiles[0].text);
 await rm(chunkFolder, { recursive: true, force: true });
-await mkdir(chunkFolder);
-const scripts = await Promise.all(outputFiles.map(({ text }) => scriptOf(text)));
-for (const [index, { path }] of outputFiles.entries()) await writeFile(path, scripts[index]);
+if (hasChunks) {
+  const options = { outdir: chunkFolder, outExtension: { '.js': '.cjs' }, splitting: true, format: 'esm' };
+  const chunks = await build({ ...common, ...options });
+  await mkdir(chunkFolder);
+  await Promise.all(chunks.outputFiles.map(writeChunk));
+}
 writeCodeCache(resolve(outfile));
+
+const choice = `// A server runs faster from one script, and must not need further files after its installation was replaced.
+const isServer = ['serve', 'etcd', 'viewd', 'dev'].includes(process.argv[2]) || process.argv[1].endsWith('/etcd');
+const firstChunk = isServer ? undefined : '${basename(entry, '.js')}.cjs';`;
 await writeFile(
   entry,
   `#!/usr/bin/env node
 import { runBundle } from '${relative(outdir, 'build/src/nodejs/code-cache.js')}';
 
-await runBundle(new URL('${basename(outfile)}', import.meta.url))?.completion;
+${hasChunks ? choice : 'const firstChunk = undefined;'}
+await runBundle(new URL('${basename(outfile)}', import.meta.url), firstChunk)?.completion;
 `,
 );
 

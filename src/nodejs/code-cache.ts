@@ -1,8 +1,8 @@
 import type { Script } from 'node:vm';
 import { setV8Flag } from './v8-flags.js';
 
-// Compiling a bundle takes a third of a start, and the cache of Node.js needs a writable folder. A bundle consists of a first chunk and a
-// folder of others. Each chunk is a script in ASCII whose value is a `Program`.
+// Compiling a bundle takes a third of a start, and the cache of Node.js needs a writable folder. A bundle is a script in ASCII whose value
+// is a `Program`. A folder beside it can hold the same code as many such scripts, its chunks.
 
 // An `import` of a built-in module evaluates all of its lazy exports, which would add a tenth to the time of a client command.
 const { globSync, readFileSync, writeFileSync } = process.getBuiltinModule('node:fs');
@@ -38,7 +38,7 @@ function cachedCode(path: string, source: Buffer): Buffer | undefined {
   }
 }
 
-/** Compiles every function of a bundle, and stores the bytecode beside each chunk. */
+/** Compiles every function of a bundle, and stores the bytecode beside it and each of its chunks. */
 export function writeCodeCache(path: string): void {
   const folder = chunkFolderOf(path);
   const others = globSync('*.cjs', { cwd: folder }).map((name) => join(folder, name));
@@ -64,8 +64,8 @@ export function compileBundle(path: string): Script {
   return new vm.Script(source.toString('latin1'), { filename: path, ...(cachedData && { cachedData }) });
 }
 
-/** Returns the exports of the bundle. Each further chunk is read when it is first required. */
-export function runBundle(url: URL): unknown {
+/** Returns the exports of the bundle. @param firstChunk runs in its place; each further chunk is read when it is first required */
+export function runBundle(url: URL, firstChunk?: string): unknown {
   const requireExternal = createRequire(url);
   const modules = new Map<string, Module>();
   const load = (path: string): unknown => {
@@ -80,5 +80,6 @@ export function runBundle(url: URL): unknown {
     modules.set(path, module);
     return module.exports;
   };
-  return load(fileURLToPath(url));
+  const whole = fileURLToPath(url);
+  return load(firstChunk === undefined ? whole : join(chunkFolderOf(whole), firstChunk));
 }

@@ -73,6 +73,20 @@ describe('The bundled command', () => {
         expect(builtins).not.to.include(`NativeModule ${name}`);
     });
   }
+
+  for (const command of ['serve', 'etcd', 'viewd', 'dev'])
+    it(`reads the whole bundle as it starts, so that it outlives its installation: ${command}`, () => {
+      const preload = `--import=data:text/javascript,${encodeURIComponent(loadReporter)}`;
+      const { output } = spawnSync(
+        process.execPath,
+        [preload, join(root, 'cli/main.js'), command, '--help'],
+        {
+          encoding: 'utf8',
+          stdio: ['ignore', 'pipe', 'pipe', 'pipe'],
+        },
+      );
+      expect(JSON.parse(output[3]!)[0]).to.be.above(5_000_000);
+    });
 });
 
 describe('Lazy loading of commands', () => {
