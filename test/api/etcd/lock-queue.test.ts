@@ -26,7 +26,8 @@ describe('many callers that wait for one lock', () => {
     const feed = {
       nextChange: ([before, own]: KeyRange[]) => new Promise(() => awaited.set(own!.key, before!.key)),
     };
-    const tasks = { replica: { view: () => new ReadView(pair.state, instantClock) } };
+    const { administration } = pair.state;
+    const tasks = { replica: { administration, view: () => new ReadView(pair.state, instantClock) } };
     const keys = new LockKeys(tasks as unknown as TaskRunner, feed as unknown as WatchFeed);
     keys.change = ({ key }) => Promise.resolve({ revision: revisions.get(key)!, succeeded: true });
     const queue = new LockQueue(keys, new LockCleanup(instantClock, new Cancellation(), 0));
