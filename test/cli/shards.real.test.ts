@@ -1,6 +1,8 @@
 import { expect } from 'chai';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { eventually } from '../api/shards/three-groups.js';
+import { put } from '../api/etcd/etcd-client.js';
+import { etcdAt, eventually } from '../api/shards/three-groups.js';
 import { Groups, shards } from '../support/groups.js';
 import { runClient } from '../support/run-client.js';
 
@@ -144,4 +146,27 @@ describe('synod group and synod shard', () => {
         await clerk.put('t/small/1', 'no alarm');
       },
     ));
+});
+
+describe('synod import with shards', () => {
+  it('loads a file whose keys are in many units and groups', () =>
+    Groups.with({ groups: 2 }, async (groups) => {
+      const synod = synodAt(groups);
+      await groups.allow('t/');
+      await groups.join(2);
+      await groups.move('t/b/', 2);
+      const file = join(groups.directory, 'entries.jsonl');
+      const keys = ['plain', 't/a/1', 't/a/2', 't/b/1', 't/b/2', 't/c/1', 'u'];
+      const lines = keys.map((key) => `${JSON.stringify({ key, value: key })}\n`).join('');
+      await writeFile(file, lines);
+      expect(await synod(`import ${file}`)).to.equal('7\n');
+      expect(await synod('export')).to.equal(lines);
+
+      const { ID } = await etcdAt(groups)(1).leaseGrant({ TTL: 600n, ID: 0n });
+      await etcdAt(groups)(1).put(put('t/c/1', 'leased', { lease: ID }));
+      expect(await synod(`import ${file}`)).to.match(
+        /^3 .*lines 6 to 6 has a lease.*imported 5 keys, up to line 5/,
+      );
+      expect(await synod(`import ${file} --leased-keys skip`)).to.equal('6\n');
+    }));
 });

@@ -82,30 +82,30 @@ async function* readEntries(
 const batchLimitEntries = 100;
 const batchLimitBytes = 512 * 1024;
 
-interface Batch {
-  readonly puts: readonly Step[];
-  readonly lastLine: number;
+interface Put {
+  readonly step: Step;
+  readonly line: number;
 }
 
+type Batch = readonly Put[];
+
 async function* batchesOf(entries: AsyncIterable<InputEntry>): AsyncGenerator<Batch> {
-  const puts = new Map<string, Step>();
+  const puts = new Map<string, Put>();
   let bytes = 0;
-  let lastLine = 0;
   for await (const { key, value, line } of entries) {
     const name = toBinaryString(key);
     const entryBytes = key.length + value.length;
     const isFull = puts.size >= batchLimitEntries || bytes + entryBytes > batchLimitBytes;
     // A transaction puts a key once.
     if (puts.size > 0 && (isFull || puts.has(name))) {
-      yield { puts: [...puts.values()], lastLine };
+      yield [...puts.values()];
       puts.clear();
       bytes = 0;
     }
-    puts.set(name, { put: key.toString(), binaryKey: key, value });
+    puts.set(name, { step: { put: key.toString(), binaryKey: key, value }, line });
     bytes += entryBytes;
-    lastLine = line;
   }
-  if (puts.size > 0) yield { puts: [...puts.values()], lastLine };
+  if (puts.size > 0) yield [...puts.values()];
 }
 
 const leasedInCluster = (firstLine: number, lastLine: number): string =>
@@ -145,15 +145,27 @@ export async function importCommand(path: string, flags: ImportFlags, terminal: 
     return `imported ${isFile ? `${imported} of ${counted(total, 'key')}` : counted(imported, 'key')}`;
   }, progressIntervalMs);
   await call('import', flags, terminal, async (clerk, limits) => {
-    try {
-      if (isFile) for await (const _ of entries()) total += 1;
-      isChecking = false;
-      for await (const { puts, lastLine } of batchesOf(entries())) {
+    const importBatch = async (batch: Batch): Promise<void> => {
+      const puts = batch.map(({ step }) => step);
+      const lastLine = batch.at(-1)?.line ?? importedLine;
+      try {
         const count = await putBatch(puts, flags, (then) => clerk.transaction({ then }, limits));
         if (count === undefined) throw invalidInput(leasedInCluster(importedLine + 1, lastLine));
         imported += count;
         importedLine = lastLine;
+      } catch (error) {
+        // With shards, a transaction may use only keys of one unit.
+        if (!(error instanceof ClerkError) || error.reason !== 'SEVERAL_UNITS' || batch.length === 1)
+          throw error;
+        const half = Math.ceil(batch.length / 2);
+        await importBatch(batch.slice(0, half));
+        await importBatch(batch.slice(half));
       }
+    };
+    try {
+      if (isFile) for await (const _ of entries()) total += 1;
+      isChecking = false;
+      for await (const batch of batchesOf(entries())) await importBatch(batch);
     } catch (error) {
       throw importFailure(causeOf(error, flags), imported, importedLine);
     }
