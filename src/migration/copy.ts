@@ -43,8 +43,10 @@ const maintenanceIntervalMs = 1000;
 const maintenanceBytes = 2 ** 20;
 const comparisonAttempts = 3;
 
-/** Reads the state of the import linearizably. */
-/** @throws Refusal if Synod runs an earlier release, which could not record a lapse of the fence */
+/**
+ * Reads the state of the import linearizably.
+ * @throws Refusal if Synod runs an earlier release, which could not record a lapse of the fence
+ */
 export async function importStateOf(synod: Endpoints): Promise<ApplyResponse> {
   const state = await synod.call(importService.apply, { step: undefined });
   if (!state.canWatch) throw new Refusal('a move needs state version 17; upgrade all replicas of Synod');
