@@ -113,8 +113,10 @@ export async function runProgram(
 
 /** Prints a failure and returns its exit code. */
 export function report({ details, exitCode }: CommandFailure, isJson: boolean, terminal: Terminal): ExitCode {
+  // Some errors of a server begin with the name already, for the clients of etcd.
+  const text = details.message.replace(/^synod: /, '');
   if (isJson) printJson(terminal, { error: details });
-  else terminal.note(`synod: ${details.message}`);
+  else terminal.note(`synod: ${text}`);
   return details.kind === 'interrupted' ? interruptedExitCode(terminal.interrupted) : exitCode;
 }
 

@@ -161,6 +161,7 @@ describe('synod import with shards', () => {
       await writeFile(file, lines);
       expect(await synod(`import ${file}`)).to.equal('7\n');
       expect(await synod('export')).to.equal(lines);
+      expect(await synod('del t/ --prefix')).to.match(/^3 synod: "t.* different units/);
 
       const { ID } = await etcdAt(groups)(1).leaseGrant({ TTL: 600n, ID: 0n });
       await etcdAt(groups)(1).put(put('t/c/1', 'leased', { lease: ID }));
