@@ -20,7 +20,7 @@ export interface LiveHistory {
   /** The id of the history, and the aliases of the data directories. */
   readonly names: readonly string[];
   readonly parentId: string;
-  /** Says what happened at each endpoint, if none has responded. */
+  /** Says what happened at each endpoint, if none has responded, or why the login has failed. */
   readonly silence?: string | undefined;
 }
 
@@ -51,7 +51,8 @@ export async function liveHistory(flags: ClientFlags, terminal: Terminal): Promi
   const root = groups?.find(({ number }) => number === 1);
   const isElsewhere = root !== undefined && root.clusterId !== direct?.clusterId;
   const live = isElsewhere ? await reportedAt(root.clientAddresses, root.clusterId, flags, terminal) : direct;
-  const silence = response instanceof NoResponse ? response.message : undefined;
+  const isLoginRefused = response instanceof CallError && response.code === 'UNAUTHENTICATED';
+  const silence = response instanceof NoResponse || isLoginRefused ? response.message : undefined;
   return live ?? { clusterId: '', names: [], parentId: '', silence };
 }
 

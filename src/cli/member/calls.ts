@@ -87,7 +87,9 @@ export async function requireResponse<Request, Reply>(
       } catch (error) {
         if (interrupted.aborted) throw new CommandFailure({ kind: 'interrupted', message: 'interrupted' });
         if (!(error instanceof CallError)) throw error;
-        if (!passing.has(error.reason) || error.code === 'UNIMPLEMENTED') return error;
+        // Neither a missing method nor a failed login has a reason of its own.
+        const isFinal = error.code === 'UNIMPLEMENTED' || error.code === 'UNAUTHENTICATED';
+        if (isFinal || !passing.has(error.reason)) return error;
         failures.push({ endpoint, problem: describeCallError(error.message) });
       } finally {
         channel.close();
