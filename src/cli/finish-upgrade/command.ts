@@ -49,9 +49,18 @@ async function finish(
   if (!(response instanceof CallError)) return response;
   const { details } =
     response.code === 'UNIMPLEMENTED'
-      ? refused('an earlier release still runs on a member; `synod status` names it. Upgrade it first')
+      ? refused('a member still runs an earlier release; upgrade all members first')
       : refusedByCluster(response);
   throw new CommandFailure({ ...details, message: label + details.message });
+}
+
+/** Adds to a failure that it has left the groups at different versions. */
+function afterRaised(error: unknown, raised: readonly Group[]): unknown {
+  if (!(error instanceof CommandFailure) || raised.length === 0) return error;
+  const numbers = raised.map(({ number }) => number).toReversed();
+  const named = `group${raised.length === 1 ? '' : 's'} ${numbers.join(' and ')}`;
+  const message = `${error.message}. The version is already raised in ${named}, which ends the way back; run the command again`;
+  return new CommandFailure({ ...error.details, message });
 }
 
 /** @throws CommandFailure */
@@ -61,8 +70,12 @@ export async function finishUpgradeCommand(flags: ClientFlags, terminal: Termina
   for (const group of groups) await finish(group, true, flags, terminal);
   const results = [];
   const lines = [];
-  for (const group of groups) {
-    const { previousStateVersion, stateVersion } = await finish(group, false, flags, terminal);
+  for (const [index, group] of groups.entries()) {
+    const { previousStateVersion, stateVersion } = await finish(group, false, flags, terminal).catch(
+      (error: unknown) => {
+        throw afterRaised(error, groups.slice(0, index));
+      },
+    );
     results.push({ group: group.number, previousStateVersion, stateVersion });
     lines.push(
       previousStateVersion < stateVersion
