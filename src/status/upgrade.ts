@@ -8,6 +8,9 @@ const features: Readonly<Record<number, string>> = {
   18: 'retries by the clients for Go and Python, the protection of the whole cluster by an access file, and leases and the full history for writes of KVService',
 };
 
+/** The first release of each state version at which a cluster can wait. The cluster may have come from an earlier one. */
+const firstReleases: Readonly<Record<number, string>> = { 17: '0.7.0' };
+
 const oldestServedVersion = 17;
 const finishCommand = '`synod finish-upgrade`';
 
@@ -64,7 +67,10 @@ function heldStateVersion(reports: readonly ReachableStatus[]): string {
     .map(([, feature]) => feature);
   // The replicas can be of a later release than this command.
   if (features[latest] === undefined) missing.push(`what state version ${latest} adds`);
-  const wayBack = `State version ${active} is active, so you can still return to the previous release.`;
+  const release = firstReleases[active];
+  const usable =
+    release === undefined ? 'a release that supports it' : `release ${release}, but no earlier one`;
+  const wayBack = `State version ${active} is active, so these replicas can still run ${usable}.`;
   return `${wayBack} ${nextStep(reports, latest)} Not available yet: ${missing.join('; ')}.`;
 }
 

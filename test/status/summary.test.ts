@@ -399,6 +399,12 @@ describe('the summary of a cluster', () => {
       }
     });
 
+    it('names the release that can still run, because an earlier one may have been the previous', () => {
+      expect(summarize(cluster({ all: upgraded })).upgrade).to.match(
+        /^State version 17 is active, so these replicas can still run release 0\.7\.0, but no earlier one\. /,
+      );
+    });
+
     it('says nothing if the flag holds nothing back', () => {
       const { detail, upgrade } = summarize(cluster({ all: { ...holding, stateVersion: 18 } }));
       expect([detail, upgrade]).to.deep.equal(['No action is needed.', '']);

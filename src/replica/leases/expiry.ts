@@ -17,7 +17,6 @@ import { LeaseClock, type LeaseClockOptions } from './clock.js';
 import { queryLimitLeases } from './pending-renewals.js';
 
 export interface LeaseExpiryOptions extends LeaseClockOptions {
-  /** The versioned store; undefined as long as there is none. */
   readonly versions: () => VersionedStore;
   /** Emits when the store has changed, or another one has taken its place. */
   readonly stateChanged: Listeners<[]>;
