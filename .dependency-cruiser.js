@@ -30,7 +30,7 @@ const layers = {
     'grpc-server',
     'runtime',
   ],
-  status: ['replicated-log', 'rpc', 'runtime'],
+  status: ['state', 'replicated-log', 'rpc', 'runtime'],
   page: ['status', 'api', 'replica', 'state', 'rpc', 'runtime'],
   gateway: ['api', 'rpc', 'grpc-server', 'runtime'],
   bootstrap: ['api', 'replica', 'engines', 'state', 'storage', 'nodejs', 'replicated-log', 'rpc', 'runtime'],
@@ -257,7 +257,8 @@ export default {
     },
     {
       name: 'old-versions-stay-in-state',
-      comment: 'Use versions.ts. scripts/check-thresholds.js lists the files that may test a flag of an old version.',
+      comment:
+        'Use versions.ts. scripts/check-thresholds.js lists the files that may test a flag of an old version.',
       severity: 'error',
       from: { path: '^src/', pathNot: '^src/state/' },
       to: { path: '^src/state/upgrade/' },

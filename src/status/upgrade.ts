@@ -1,5 +1,6 @@
 // An unfinished upgrade in words. It is no fault, but a cluster can stay in it for months without the features of its release.
 
+import { oldestServedVersion } from '../state/versions.js';
 import { nameReplicas } from './findings.js';
 import type { ReachableStatus } from './report.js';
 
@@ -11,7 +12,6 @@ const features: Readonly<Record<number, string>> = {
 /** The first release of each state version at which a cluster can wait. The cluster may have come from an earlier one. */
 const firstReleases: Readonly<Record<number, string>> = { 17: '0.7.0' };
 
-const oldestServedVersion = 17;
 const finishCommand = '`synod finish-upgrade`';
 
 /** Servers of primary-backup need no id. */
