@@ -85,7 +85,8 @@ describe('The bundled command', () => {
           stdio: ['ignore', 'pipe', 'pipe', 'pipe'],
         },
       );
-      expect(JSON.parse(output[3]!)[0]).to.be.above(5_000_000);
+      const [bytes] = JSON.parse(output[3]!) as [number];
+      expect(bytes).to.be.above(5_000_000);
     });
 });
 

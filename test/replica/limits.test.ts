@@ -29,7 +29,7 @@ describe('the limits of a cluster', () => {
   for (const engine of ['paxos', 'omnipaxos'] as const) {
     it(`follow the members of ${engine}, but stay while one is absent`, async () => {
       const cluster = await SimulatedCluster.start({ engine, proposedLimits: member(1024) });
-      const quotas = () => cluster.ids.map((id) => cluster.replica(id).space.limits?.quotaBytes);
+      const quotas = () => cluster.ids.map((id) => cluster.replica(id).space.limits.quotaBytes);
       const untilQuota = (bytes: number) =>
         cluster.until(() => cluster.cluster.isUp && quotas().every((quota) => quota === bytes));
       const restart = (proposedLimits: LimitsProposal) => {
@@ -64,7 +64,7 @@ describe('the limits of a cluster', () => {
     });
     cluster.boot(1, 2, 3, 4);
     await cluster.until(
-      () => cluster.cluster.replicaOn(cluster.machine(1))?.space.limits?.quotaBytes === 1000,
+      () => cluster.cluster.replicaOn(cluster.machine(1))?.space.limits.quotaBytes === 1000,
     );
   });
 });

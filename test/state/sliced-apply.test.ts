@@ -28,7 +28,7 @@ function newMachine(): KeyValueStateMachine {
   return machine;
 }
 
-const storeOf = ({ versions }: KeyValueStateMachine): VersionedStore => versions ?? expect.fail('no store');
+const storeOf = ({ versions }: KeyValueStateMachine): VersionedStore => versions;
 
 const write = (sequence: number, operation: StoreOperation): Command => ({
   kind: 'store-write',

@@ -30,7 +30,6 @@ import type { Result } from '../../state/operation.js';
 import { usedBytes } from '../../state/quotas/quota.js';
 import { shardCommandProblem } from '../../state/shards/command-check.js';
 import { needsKeptRequests } from '../../state/shards/pieces.js';
-import { notUpgraded } from '../../state/shards/commands.js';
 import { backupProblem, lastMoveNumber } from '../../state/shards/holdings.js';
 import { rootGroup } from '../../state/shards/map.js';
 import { PieceReader, type NextPiece } from '../../state/shards/pieces.js';

@@ -20,7 +20,7 @@ export class QuotaMonitor {
   }
 
   #observe({ space: { limits }, versions }: Replica): void {
-    if (limits === undefined || limits.quotaBytes === 0) return;
+    if (limits.quotaBytes === 0) return;
     // Deletions are never rejected, and lengthen the history.
     const used = usedBytes(versions) - versions.historyQuotaBytes;
     this.#limitBytes ??= Math.max(limits.quotaBytes + hashBytes, used);

@@ -92,8 +92,8 @@ describe('the quota', () => {
   it('still applies after its alarm is disarmed', () => {
     fill();
     setAlarm('7', false);
-    expect(machine.limits?.isFull).to.equal(false);
-    expect([write('put', 'd'), machine.limits?.isFull]).to.deep.equal(['no-space', true]);
+    expect(machine.limits.isFull).to.equal(false);
+    expect([write('put', 'd'), machine.limits.isFull]).to.deep.equal(['no-space', true]);
   });
 
   it('refuses writes until each alarm of an operator is cleared', () => {
@@ -139,7 +139,7 @@ describe('the quota', () => {
     const digests = [undefined, { bytes: 4096, operations: 5 }, { bytes: 4096, operations: 6 }].map(
       (requests) => {
         apply({ ...command, requests });
-        expect(install(newMachine(), chunksOf(machine)).limits?.requests).to.deep.equal(requests);
+        expect(install(newMachine(), chunksOf(machine)).limits.requests).to.deep.equal(requests);
         return digestHex(machine);
       },
     );
@@ -180,7 +180,7 @@ describe('the quota', () => {
     putAll('abc');
     apply({ kind: 'raise-version', stateVersion: 6 });
     for (const quotaBytes of [2000, 4000]) setLimits(quotaBytes);
-    expect([...putAll('de'), machine.limits?.origin]).to.deep.equal(['done', 'done', 'waived']);
+    expect([...putAll('de'), machine.limits.origin]).to.deep.equal(['done', 'done', 'waived']);
     setLimits(5000, false);
     expect(write('put', 'f')).to.equal('no-space');
   });
