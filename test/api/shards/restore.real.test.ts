@@ -224,7 +224,7 @@ describe('a restore of several groups', () => {
       const { backup } = await filled(groups, at(1));
       const [damaged, other] = [
         join(groups.directory, 'damaged'),
-        join(fixturesDirectory, 'release-2d765efa', backupFile),
+        join(fixturesDirectory, 'release-0.7.0', backupFile),
       ];
       writeFileSync(damaged, readFileSync(backup).subarray(0, -200));
       for (const [words, text] of [
