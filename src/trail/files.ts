@@ -68,9 +68,12 @@ function syncedBytesOf(content: Buffer): number {
 function cutTornEnd(disk: Disk, { name, bytes }: TrailFile): Promise<Buffer> {
   return withFile(disk, name, async (file) => {
     const content = bufferOf(await file.read(0, bytes));
-    const hole = content.indexOf(0, syncedBytesOf(content));
+    const syncedBytes = syncedBytesOf(content);
+    const hole = content.indexOf(0, syncedBytes);
     const end = lineStart(content, hole < 0 ? content.length : hole);
     if (end < bytes) await file.truncate(end);
+    // After a failed write or sync, also of an earlier process, the kernel can show bytes that it will never write.
+    if (end > syncedBytes) await file.write(syncedBytes, content.subarray(syncedBytes, end));
     await file.datasync();
     return content.subarray(0, end);
   });

@@ -94,6 +94,30 @@ describe('the files of a trail', () => {
     expect(await gapsOf(member)).to.deep.equal([]);
   });
 
+  for (const moment of ['before', 'during'])
+    it(`have no hole after a power cut that follows a failed sync ${moment} a restart`, async () => {
+      const member = await Member.start();
+      member.apply([put('a')]);
+      await member.snapshot();
+      member.apply([put('b')]);
+      await member.pass(100);
+      const failure = new Error('the disk has failed once');
+      if (moment === 'before') {
+        member.disk.failNextSync(failure, undefined, 'nothing');
+        void member.trail.sync();
+        await member.pass(100);
+      }
+      const disk = member.disk.remount();
+      if (moment === 'during') disk.failNextSync(failure, undefined, 'nothing');
+      await member.restart(disk);
+      await member.pass(1100);
+      member.apply([put('c')]);
+      await member.snapshot();
+      await member.restart(member.disk.crash('nothing'));
+      expect(await member.keysWith('')).to.deep.equal(['a', 'b', 'c']);
+      expect(await gapsOf(member)).to.deep.equal([]);
+    });
+
   it('lose nothing on a disk that is full for a while', async () => {
     const member = await Member.start({ fileBytes: 2000 });
     member.disk.capacityBytes = 3000;
