@@ -101,6 +101,8 @@ export class SimulatedFile {
   private changes: Change[] = [];
   private lastChange = 0;
   private writes = 0;
+  /** The length that the last failed sync has left on disk, if that was shorter than the visible one. */
+  private lostLength = Infinity;
 
   constructor(
     public name: string,
@@ -126,7 +128,8 @@ export class SimulatedFile {
       this.change((durable) => durable.put(target, sector));
     }
     const end = offset + bytes.length;
-    if (end > this.visible.length) this.change((durable) => durable.lengthen(end));
+    // A sync makes the bytes of a write readable, so it also covers the length that they need.
+    if (end > Math.min(this.visible.length, this.lostLength)) this.change((durable) => durable.lengthen(end));
     this.visible.lengthen(end);
   }
 
@@ -151,6 +154,7 @@ export class SimulatedFile {
    */
   failSync(mark: number, survival: Survival, random: Random): void {
     this.settle(mark, () => survives(survival, random));
+    if (this.durable.length < this.visible.length) this.lostLength = this.durable.length;
   }
 
   /** The file after a power failure. */

@@ -148,6 +148,16 @@ describe('the simulated disk', () => {
     expect(sectorsOf(disk.crash('everything').fileContent('log'))).to.equal('a');
   });
 
+  it('stores bytes at the end of a file that are written again after a failed sync', async () => {
+    const file = await durable(disk, 'log', sectors('a'));
+    await file.write(0, sectors('ab'));
+    disk.failNextSync(new Error('EIO'), 'log', 'nothing');
+    await rejection(file.datasync(), Error);
+    await file.write(0, sectors('ab'));
+    await file.datasync();
+    expect(sectorsOf(disk.crash('nothing').fileContent('log'))).to.equal('ab');
+  });
+
   it('fails a write on request, after writing a part of it', async () => {
     const after = await outcomes(async (disk) => {
       const file = await disk.open('log', { create: true });
