@@ -52,6 +52,12 @@ function clusterIdOf(files: readonly SavedFile[]): string {
     throw new SnapshotError(
       `${first.path} is of cluster ${first.clusterId}, but ${other.path} is of cluster ${other.clusterId}`,
     );
+  // A cluster never stops recording its id, so a file without one is older than the backup, or of another cluster.
+  const unnamed = first === files[0] ? files.find(({ clusterId }) => clusterId === '') : undefined;
+  if (first !== undefined && unnamed !== undefined)
+    throw new SnapshotError(
+      `${unnamed.path} does not record its cluster, so it is not newer than ${first.path}`,
+    );
   return first?.clusterId ?? '';
 }
 

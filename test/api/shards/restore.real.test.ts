@@ -226,8 +226,10 @@ describe('a restore of several groups', () => {
         join(groups.directory, 'damaged'),
         join(fixturesDirectory, 'release-0.7.0', backupFile),
       ];
+      const unnamed = join(fixturesDirectory, 'release-2d765efa', backupFile);
       writeFileSync(damaged, readFileSync(backup).subarray(0, -200));
       for (const [words, text] of [
+        [[backup, '--newer', unnamed], `${unnamed} does not record its cluster`],
         [[backup, '--group', '4'], 'has no group 4; its groups are 1, 2, 3'],
         [[backup, '--group', '2', '--newer', damaged], `${damaged} is damaged`],
         [[backup, '--newer', other], `but ${other} is of cluster`],
