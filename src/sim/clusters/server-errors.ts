@@ -1,11 +1,13 @@
-import { UnknownIncarnation } from '../../replica/membership/admission.js';
+import { ForeignCluster, UnknownIncarnation } from '../../replica/membership/admission.js';
 import { NoSpaceError } from '../../storage/disk.js';
 import { StorageDamage, StorageFailure } from '../../storage/errors.js';
 import type { Machine } from '../core/machine.js';
 
-/** Errors that make a data directory permanently unusable. */
+/** Errors that make a data directory permanently unusable. One that a later release has created anew cannot rejoin an upgraded cluster. */
 export const isFinal = (error: unknown): boolean =>
-  error instanceof StorageDamage || error instanceof UnknownIncarnation;
+  error instanceof StorageDamage ||
+  error instanceof UnknownIncarnation ||
+  (error instanceof ForeignCluster && error.message.includes('its log begins with state version'));
 
 /** A full disk does not stop a server that has a directory, but prevents creating a new one. */
 export function isExcused(error: unknown, { injectedFaults }: Machine): boolean {

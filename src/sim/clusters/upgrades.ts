@@ -69,7 +69,9 @@ export class Upgrades {
     // An earlier release lacks the method.
     const running = host && this.#upgradedAtMs.has(host.machine) ? replicaOf(host) : undefined;
     running?.process.after(0, () => {
-      running.replica.upgrade.finish(false, new Cancellation()).catch(() => undefined);
+      // The API rejects the command while the replica is closed.
+      if (running.replica.phase.isOpen)
+        running.replica.upgrade.finish(false, new Cancellation()).catch(() => undefined);
     });
     simulation.time.schedule(simulation.time.nowMs + commandIntervalMs, () => this.#command(turn + 1));
   }
