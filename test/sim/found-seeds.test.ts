@@ -15,7 +15,7 @@ const found = [
   ],
   ['paxos', 139, 'a founder took the successors at the addresses of its peers for another cluster'],
   ['paxos', 15_083, 'a lock was received without renewals; no monitor followed the learner that freed it'],
-  ['paxos', 7_320_129, 'a replica without its directory was refused by an upgraded cluster, and said so'],
+  ['paxos', 7_320_129, 'an earlier release exited with the reason of a peer that had lost its directory'],
   ['paxos', 7_320_141, 'the simulator finished an upgrade at a closed replica, past its API'],
   ['omnipaxos', 810_066, 'a sync failed while a trail was recovered, and a power cut took its end'],
   ['omnipaxos', 810_186, 'a trail was continued after a failed write, and a power cut left a hole'],

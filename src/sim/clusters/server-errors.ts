@@ -1,13 +1,11 @@
-import { ForeignCluster, UnknownIncarnation } from '../../replica/membership/admission.js';
+import { UnknownIncarnation } from '../../replica/membership/admission.js';
 import { NoSpaceError } from '../../storage/disk.js';
 import { StorageDamage, StorageFailure } from '../../storage/errors.js';
 import type { Machine } from '../core/machine.js';
 
-/** Errors that make a data directory permanently unusable. One that a later release has created anew cannot rejoin an upgraded cluster. */
+/** Errors that make a data directory permanently unusable. */
 export const isFinal = (error: unknown): boolean =>
-  error instanceof StorageDamage ||
-  error instanceof UnknownIncarnation ||
-  (error instanceof ForeignCluster && error.message.includes('its log begins with state version'));
+  error instanceof StorageDamage || error instanceof UnknownIncarnation;
 
 /** A full disk does not stop a server that has a directory, but prevents creating a new one. */
 export function isExcused(error: unknown, { injectedFaults }: Machine): boolean {

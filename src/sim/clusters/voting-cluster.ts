@@ -500,7 +500,10 @@ export class VotingCluster implements SimulatedCluster, Operator {
       machine.retiredReason = problem;
     } else if (error instanceof EarlierRelease) {
       counters.add('exits beside an earlier release');
-    } else if (error instanceof ForeignCluster && error.message.includes('cannot apply state version')) {
+    } else if (
+      error instanceof ForeignCluster &&
+      this.software.on(machine).maximumStateVersion < oldestServedVersion
+    ) {
       counters.add('exits of an earlier release');
     } else if (isFinal(error)) {
       this.#retire(machine, problem);
