@@ -112,8 +112,6 @@ const quorumEngineCounters = [
   'restored backups',
   'state-version-raised',
   'closed phases passed',
-  'upgrades finished by waiting',
-  'upgrades finished by command',
   'replicas replaced',
   'changes of the voters',
   'disks of removed replicas wiped',
