@@ -43,7 +43,7 @@ describe('the data of a release', () => {
       if (hasArchive) cluster.ownFlags.set(1, ['--backup-dir', archive, '--backup-archive']);
       const old = await runOn(cluster, release, contents);
       const endpoint = cluster.endpointOf(1);
-      await old.run('snapshot', 'save', backup, '--timeout', '2m', '--endpoints', endpoint);
+      await old.run('snapshot', 'save', backup, '--timeout', '2m', '--endpoints', cluster.endpoints.join());
       const fromBackup = await restore(directory.path, backup, '--bump-revision', '0');
       await fromBackup.use((_, address) => expectVersions(address, contents));
       if (!hasArchive) return;
