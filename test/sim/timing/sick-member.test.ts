@@ -350,7 +350,7 @@ for (const seed of seedsOfRun(1, 3))
           expect(elections()).to.equal(0);
         });
 
-      // About one onset in fifty cuts the leader off from a majority for longer than the followers wait.
+      // A rare onset cuts the leader off from a majority for longer than the followers wait.
       it('in at least eight of ten clusters whose links begin to lose 10 % of their packets', async () => {
         let elections = 0;
         for (let run = 0; run < 10; run += 1) {
