@@ -23,7 +23,7 @@ describe('the selection of tests', () => {
       'correctness/scenarios/durability/power',
       'system/processes/kill-leader',
       'external/compatibility/old-formats.real',
-      'external/compatibility/old-clusters.real',
+      'external/compatibility/killed.real',
       'backup/archive/restore.real',
       'system/processes/small-heap',
       'correctness/scenarios/shards/shardkv',
