@@ -66,7 +66,8 @@ describe('a command without the required client certificate', () => {
   async function otherOutput(line: string): Promise<string[]> {
     const endpoint = cluster.endpoints.join();
     const words = line.replace('DIRECTORY', authority.directory).replace('ENDPOINT', endpoint).split(' ');
-    const flags = ['--endpoints', endpoint, '--ca', authority.ca, '--timeout', '3s'];
+    // All commands start at once in this process, which can delay the first handshakes by seconds.
+    const flags = ['--endpoints', endpoint, '--ca', authority.ca, '--timeout', '12s'];
     const terminal = new FakeTerminal();
     const isNamed = (): boolean => terminal.stderr.includes('no certificate was presented');
     const waits = /^(watch|lock|elect) /.test(line);
