@@ -6,7 +6,7 @@ export { oldestServedVersion } from './upgrade/thresholds.js';
 export type StateVersion = Readonly<ReturnType<typeof rulesOf>>;
 
 /** The range of state versions that this release can apply. */
-export const stateVersions: Readonly<Record<'minimum' | 'maximum', number>> = { minimum: 1, maximum: 18 };
+export const stateVersions: Readonly<Record<'minimum' | 'maximum', number>> = { minimum: 1, maximum: 19 };
 
 const all: readonly StateVersion[] = Array.from({ length: stateVersions.maximum }, (_, index) =>
   rulesOf(index + 1),

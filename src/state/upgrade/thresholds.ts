@@ -114,4 +114,6 @@ export const rulesOf = (number: number) => ({
   ownsSlots: number >= 18,
   /** Request ids are kept for a minute, and a call that states its start never runs twice; see kept-requests.ts. */
   keepsRequests: number >= 18,
+  /** A command can discard the oldest history before it fills the quota, also after a client has compacted. */
+  trimsBeforeQuota: number >= 19,
 });
