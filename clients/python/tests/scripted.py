@@ -17,6 +17,7 @@ from synod_client._proto import error_details_pb2, rpc_pb2, status_pb2
 HANG_LIMIT = 60
 
 ONCE_PUT = "/synod.once.v1.KV/Put"
+ONCE_TXN = "/synod.once.v1.KV/Txn"
 PUT = "/etcdserverpb.KV/Put"
 RANGE = "/etcdserverpb.KV/Range"
 TXN = "/etcdserverpb.KV/Txn"

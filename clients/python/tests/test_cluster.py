@@ -122,6 +122,12 @@ def test_an_own_key(clerk: Clerk) -> None:
         revisions = [clerk.put("own", "v", request_key=key) for _ in range(2)]
         assert revisions == [entry(clerk, "own").create_revision] * 2
         assert reason_of(lambda: clerk.put("own", "other", request_key=key)) == "REQUEST_ID_REUSED"
+        key = RequestKey.new()
+        with clerk.lease(600) as lease:
+            clerk.put("leased", "old", lease=lease)
+            revision = clerk.put("leased", "new", request_key=key)
+        assert clerk.put("leased", "new", request_key=key) == revision
+        assert clerk.get("leased") is None
 
 
 def test_watches(clerk: Clerk) -> None:
@@ -137,6 +143,27 @@ def test_watches(clerk: Clerk) -> None:
     # The member of the watch has applied the compaction, because it has responded to it.
     with pytest.raises(CompactedError):
         next(clerk.watch("w/a", from_revision=revision))
+
+
+def test_a_write_keeps_the_lease_of_its_key(clerk: Clerk) -> None:
+    with clerk.lease(600) as lease:
+        for key in ("put", "none", "large", "unchanged", "exists", "value", "permanent", "step"):
+            clerk.put(key, "old", lease=lease)
+        assert clerk.put("put", "new") == entry(clerk, "put").revision
+        clerk.put("none", "new", lease=None)
+        clerk.put("large", bytes(1_000_000))
+        clerk.put("permanent", "new", keep_lease=False)
+        when = [
+            unchanged(entry(clerk, "unchanged")),
+            exists(b"exists"),
+            Compare("value", "value", "==", "old"),
+        ]
+        puts = [Put(key, "new") for key in ("unchanged", "exists", "value", "created")]
+        assert clerk.transaction(when=[*when, missing("created")], then=puts)
+        assert clerk.transaction(when=[exists("step")], then=[Put("step", "new", keep_lease=False)])
+        assert not clerk.transaction(when=[exists("other")], otherwise=[Put("other", "new")])
+        assert [found.key for found in clerk.range(ALL_KEYS) if found.version == 1] == ["created", "other"]
+    assert [found.key for found in clerk.range(ALL_KEYS)] == ["created", "other", "permanent", "step"]
 
 
 def test_leases(clerk: Clerk) -> None:

@@ -7,7 +7,7 @@ from types import TracebackType
 from typing import Self
 
 from . import _methods as methods
-from ._cluster import Cluster, seconds_of
+from ._cluster import Cluster, WriteCall, seconds_of
 from ._data import Data, Entry, Keys, RequestKey, entry_of, key_bytes, positive
 from ._endpoints import Tls, parse_endpoints
 from ._errors import ClosedError, CompactedError
@@ -15,12 +15,14 @@ from ._lease import Lease, lease_id, revoke
 from ._lock import Lock, acquire, line_of, read_holder
 from ._member import Login
 from ._proto import rpc_pb2
+from ._put import put_keeping_lease
 from ._transaction import (
     Compare,
     Step,
     TransactionResult,
     compare_message,
     delete_request,
+    existing_keys,
     put_request,
     range_request,
     result_of,
@@ -135,17 +137,19 @@ class Clerk:
         value: Data,
         *,
         lease: Lease | int | None = None,
-        keep_lease: bool = False,
+        keep_lease: bool | None = None,
         request_key: RequestKey | None = None,
         timeout: float | None = None,
     ) -> int:
-        """Sets the value, and returns the revision. Afterwards the key has `lease`, or else no lease.
+        """Sets the value, and returns the revision. The key keeps its lease, unless `lease` is given.
 
-        With `keep_lease`, the key must exist, and keeps the lease that it has.
+        `keep_lease=False` makes the key permanent. `keep_lease=True` requires the key to exist.
         """
-        request = put_request(key, value, lease, keep_lease)
-        response = self._cluster.write(methods.PUT, request, self._cluster.deadline(timeout), request_key)
-        return response.header.revision
+        request = put_request(key, value, lease, bool(keep_lease))
+        call = WriteCall(self._cluster, self._cluster.deadline(timeout), request_key)
+        if lease is None and keep_lease is None:
+            return put_keeping_lease(call, request)
+        return call.send(methods.PUT, request).header.revision
 
     def delete(
         self, keys: Keys, *, request_key: RequestKey | None = None, timeout: float | None = None
@@ -164,9 +168,11 @@ class Clerk:
         timeout: float | None = None,
     ) -> TransactionResult:
         """Runs the steps of `then` if all conditions hold, and else those of `otherwise`, atomically."""
+        conditions = [compare_message(condition) for condition in when]
+        existing = existing_keys(conditions)
         request = rpc_pb2.TxnRequest(
-            compare=[compare_message(condition) for condition in when],
-            success=[step_message(step) for step in then],
+            compare=conditions,
+            success=[step_message(step, existing) for step in then],
             failure=[step_message(step) for step in otherwise],
         )
         deadline = self._cluster.deadline(timeout)

@@ -5,6 +5,7 @@ the same request key. No other server executes those paths, so an attempt there 
 recorded. A write takes etcd's path only while no attempt is in doubt, and a doubt on that path ends the call.
 """
 
+import hashlib
 import logging
 import math
 import os
@@ -119,7 +120,7 @@ class Cluster:
         self, method: Write[Response], request: Message, deadline: float, own_key: RequestKey | None = None
     ) -> Response:
         """Makes a call that executes at most once."""
-        return _WriteCall(method, request, Attempts(self, deadline), own_key).run()
+        return WriteCall(self, deadline, own_key).send(method, request)
 
 
 class Attempts:
@@ -200,26 +201,36 @@ class Attempts:
         self.cluster.closed.wait(min(seconds, self._deadline - time.monotonic()))
 
 
-class _WriteCall[Response: Message]:
-    def __init__(
-        self, method: Write[Response], request: Message, attempts: Attempts, own_key: RequestKey | None
-    ) -> None:
+class WriteCall:
+    """One write. It can take several requests, of which only the last changes anything."""
+
+    def __init__(self, cluster: Cluster, deadline: float, own_key: RequestKey | None) -> None:
         if own_key is not None and not isinstance(own_key, RequestKey):
             raise TypeError("request_key must be a RequestKey, such as RequestKey.new()")
-        self._method = method
-        self._payload = request.SerializeToString()
-        self._attempts = attempts
+        self._attempts = Attempts(cluster, deadline)
         self._has_own_key = own_key is not None
         self._key = own_key or RequestKey.new()
-        # None after a doubt on etcd's path, where no key protects a repetition.
+        # None after a request may have executed on etcd's path, where no key protects a repetition.
         self._repeatable_with: RequestKey | None = self._key
         self._is_in_doubt = False
+        self._was_plain = False
         self._key_rejections = 0
 
-    def run(self) -> Response:
+    def advance(self) -> None:
+        """Follows a request that has executed without a change.
+
+        The next key derives from the last, so a repeated call finds the recorded result of each request.
+        """
+        self._key = RequestKey(hashlib.sha256(self._key.id.encode()).hexdigest()[:32], self._key.start_ms)
+        self._is_in_doubt = False
+        if self._was_plain:
+            self._repeatable_with = None
+
+    def send[Response: Message](self, method: Write[Response], request: Message) -> Response:
+        payload = request.SerializeToString()
         try:
             while True:
-                response = self._attempt(self._attempts.next())
+                response = self._attempt(self._attempts.next(), method, payload)
                 if response is not None:
                     return response
         except SynodError as error:
@@ -231,7 +242,9 @@ class _WriteCall[Response: Message]:
             interrupt.add_note("The write may or may not have executed.")
             raise
 
-    def _attempt(self, member: Member) -> Response | None:
+    def _attempt[Response: Message](
+        self, member: Member, method: Write[Response], payload: bytes
+    ) -> Response | None:
         attempts = self._attempts
         try:
             credentials = attempts.credentials()
@@ -239,17 +252,22 @@ class _WriteCall[Response: Message]:
         except AttemptError as error:
             attempts.recover(error)
             return None
-        if not self._needs_key() and time.monotonic() - member.rejected_key_at < _KEYLESS_SECONDS:
-            return self._send_plain(member, credentials)
-        return self._send_once(member, credentials)
+        self._was_plain = (
+            not self._needs_key() and time.monotonic() - member.rejected_key_at < _KEYLESS_SECONDS
+        )
+        if self._was_plain:
+            return self._send_plain(member, method.plain, payload, credentials)
+        return self._send_once(member, method.once, payload, credentials)
 
     def _needs_key(self) -> bool:
         return self._is_in_doubt or self._has_own_key
 
-    def _send_once(self, member: Member, credentials: Metadata) -> Response | None:
+    def _send_once[Response: Message](
+        self, member: Member, method: Method[Response], payload: bytes, credentials: Metadata
+    ) -> Response | None:
         key = (("synod-request-id", self._key.id), ("synod-request-start", str(self._key.start_ms)))
         try:
-            return member.call(self._method.once, self._payload, credentials + key, self._attempts.seconds())
+            return member.call(method, payload, credentials + key, self._attempts.seconds())
         except AttemptError as error:
             if error.rejects_key:
                 self._on_rejected_key(member, error)
@@ -272,10 +290,12 @@ class _WriteCall[Response: Message]:
             raise RefusedError(f"{problem} ({error})", error.reason) from None
         self._attempts.leave_member()
 
-    def _send_plain(self, member: Member, credentials: Metadata) -> Response | None:
+    def _send_plain[Response: Message](
+        self, member: Member, method: Method[Response], payload: bytes, credentials: Metadata
+    ) -> Response | None:
         try:
             # This attempt can be the last, so it gets more time.
-            return member.call(self._method.plain, self._payload, credentials, self._attempts.seconds(2))
+            return member.call(method, payload, credentials, self._attempts.seconds(2))
         except AttemptError as error:
             if not error.is_in_doubt:
                 self._attempts.recover(error)

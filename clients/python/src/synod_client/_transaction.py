@@ -1,5 +1,6 @@
 """The conditions, steps and results of transactions."""
 
+from collections.abc import Container, Iterable
 from dataclasses import KW_ONLY, dataclass
 from typing import Literal
 
@@ -42,13 +43,17 @@ def unchanged(entry: Entry) -> Compare:
 
 @dataclass(frozen=True, slots=True)
 class Put:
-    """A step like `Clerk.put`. Its result is None."""
+    """A step that sets a value. Its result is None.
+
+    In `then`, a key keeps its lease if a condition requires the key to exist. Otherwise this is etcd's Put,
+    which removes the lease. `lease` and `keep_lease` override both, as in `Clerk.put`.
+    """
 
     key: Data
     value: Data
     _: KW_ONLY
     lease: Lease | int | None = None
-    keep_lease: bool = False
+    keep_lease: bool | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -122,10 +127,32 @@ def compare_message(condition: Compare) -> rpc_pb2.Compare:
     return message
 
 
-def step_message(step: Step) -> rpc_pb2.RequestOp:
+def _requires_key(condition: rpc_pb2.Compare) -> bool:
+    if condition.target == rpc_pb2.Compare.VALUE:
+        return True
+    # At most one of them is set, and all are 0 for a missing key.
+    number = condition.mod_revision or condition.create_revision or condition.version
+    match condition.result:
+        case rpc_pb2.Compare.EQUAL:
+            return number > 0
+        case rpc_pb2.Compare.GREATER:
+            return number >= 0
+        case rpc_pb2.Compare.NOT_EQUAL:
+            return number == 0
+    return False
+
+
+def existing_keys(conditions: Iterable[rpc_pb2.Compare]) -> set[bytes]:
+    """Returns the keys that exist if the conditions hold."""
+    return {condition.key for condition in conditions if _requires_key(condition)}
+
+
+def step_message(step: Step, existing: Container[bytes] = ()) -> rpc_pb2.RequestOp:
     match step:
         case Put():
-            request = put_request(step.key, step.value, step.lease, step.keep_lease)
+            request = put_request(step.key, step.value, step.lease, bool(step.keep_lease))
+            if step.lease is None and step.keep_lease is None:
+                request.ignore_lease = request.key in existing
             return rpc_pb2.RequestOp(request_put=request)
         case Delete():
             return rpc_pb2.RequestOp(request_delete_range=delete_request(step.keys))
