@@ -32,6 +32,18 @@ function isInt64(value: unknown): boolean {
 export const integer = satisfying('a whole number', isInt64);
 export const leaseId = satisfying('the id of a lease, a decimal string such as lease.id', isInt64);
 const leaseOfPut = nullable(leaseId);
+
+/** An undefined id would make a key that outlives its owner. An entry without a lease does not have the field. */
+const withDefinedLease =
+  (check: Check): Check =>
+  (value, name) => {
+    check(value, name);
+    if (isRecord(value) && 'leaseId' in value && value['leaseId'] === undefined)
+      throw invalid(
+        `${name}.leaseId is undefined; pass the result of leases.grant(), the id of a lease(), or null for a permanent key`,
+      );
+  };
+
 const limit: Check = (value, name) => {
   if (value !== Infinity) wholeNumberFrom(0)(value, name);
 };
@@ -65,7 +77,7 @@ const timeoutMs = satisfying(
 
 export const limitFields = { timeoutMs, signal };
 export const limits = optionsOf(limitFields);
-export const putOptions = optionsOf({ ...limitFields, leaseId: leaseOfPut }, ofResult);
+export const putOptions = withDefinedLease(optionsOf({ ...limitFields, leaseId: leaseOfPut }, ofResult));
 const readFields = { ...limitFields, revision: integer, serializable: flag };
 export const readOptions = optionsOf(readFields, ofResult);
 export const listOptions = optionsOf(
@@ -154,7 +166,9 @@ export const condition: Check = (value, name) => {
 
 const ifLeased = optional(satisfying('"keep" or "fail"', (value) => value === 'keep' || value === 'fail'));
 const stepForms = {
-  put: objectOf({ put: bytes, binaryKey, value: bytes, leaseId: leaseOfPut, ifLeased }, ofResult),
+  put: withDefinedLease(
+    objectOf({ put: bytes, binaryKey, value: bytes, leaseId: leaseOfPut, ifLeased }, ofResult),
+  ),
   delete: objectOf({ delete: deletedKeys, binaryKey }, ofResult),
   get: objectOf({ get: keys, binaryKey }, ofResult),
 };

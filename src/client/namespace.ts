@@ -103,10 +103,7 @@ export class Namespace {
     // KVService has neither bytes nor leases.
     checkOperation({ kind: 'put', key, value: typeof value === 'string' ? value : '' });
     if (leaseId === undefined) return this.#store.put(key, value, options);
-    await this.#store.transact(
-      { then: [{ put: key, value, ...(leaseId !== null && { leaseId }) }] },
-      options,
-    );
+    await this.#store.transact({ then: [{ put: key, value, leaseId }] }, options);
   }
 
   /** Appends to the value of a key. Creates a missing key. The key keeps its lease. @throws ClerkError */

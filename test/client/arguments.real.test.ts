@@ -70,6 +70,31 @@ describe('the arguments of a clerk', () => {
     });
   }
 
+  it('rejects a lease id that is undefined, but takes an entry without a lease', async () => {
+    const { id } = js(await clerk.leases.grant(600)) as { id: string };
+    const step = { put: 'worker', value: '', leaseId: id };
+    const calls = [
+      () => clerk.put('worker', '', { leaseId: id }),
+      () => clerk.namespace('work').put('er', Uint8Array.of(1), { leaseId: id }),
+      () => clerk.transaction({ then: [step] }),
+      () => clerk.transaction({ if: [{ key: 'worker', exists: true }], then: [], else: [step] }),
+    ];
+    for (const call of calls) {
+      const error = await rejection(call(), ClerkError);
+      expect(error.message).to.include('leaseId is undefined').and.include('leases.grant');
+    }
+    expect(await clerk.entry('worker')).to.equal(undefined);
+
+    await clerk.put('source', 'v');
+    const entry = (await clerk.entry('source'))!;
+    const fields = structuredClone<object>(entry);
+    await clerk.put('copy', 'v', entry);
+    await clerk.put('copy', 'v', fields);
+    await clerk.transaction({ then: [{ ...fields, put: 'copy', value: 'v' }] });
+    await clerk.transaction({ then: [{ put: 'copy', value: 'v', leaseId: entry.leaseId ?? null }] });
+    expect(await clerk.entry('copy')).to.include({ version: 4 });
+  });
+
   const releasedCalls: Record<string, () => Promise<unknown>> = {
     'a number as the name of a lock': async () => (await clerk.lock(js(42))).release(),
     'a number as the name for its holder': () => clerk.holder(js(42)),

@@ -91,8 +91,8 @@ export type Step =
       /** Replaces `put`, for a key that is not UTF-8. */
       readonly binaryKey?: Uint8Array;
       readonly value: Bytes;
-      /** The key is deleted when this lease ends. Default: the key has no lease afterwards, as in etcd. */
-      readonly leaseId?: string;
+      /** The key is deleted when this lease ends. With `null`, and by default as in etcd, the key has no lease afterwards. */
+      readonly leaseId?: string | null;
       /** `keep` keeps the lease, and requires the key to exist. `fail`, in `then`, adds the condition that the key has no lease. */
       readonly ifLeased?: 'keep' | 'fail' | undefined;
     }
