@@ -1,6 +1,7 @@
 import type { Change } from '../../gen/synod/trail/v1/trail.js';
 import type { KeyChange } from '../backup/archive/changes.js';
 import { toBinaryString } from '../runtime/bytes.js';
+import { commonFolder, commonPrefix, folderOf } from './folders.js';
 
 /** A put, or the deletion of one or more keys. */
 export interface HistoryLine {
@@ -14,15 +15,9 @@ export interface HistoryLine {
   readonly lastRevision: number;
 }
 
-/** Tools such as kubectl delete key by key. So many revisions in a row are one mass deletion, unless there was a pause. */
-const massDeletionRevisions = 10;
+/** So many revisions in one folder are one mass deletion, and so are the deletions in so many folders. */
+const massDeletionCount = 10;
 const pauseMs = 10_000;
-
-export function commonPrefix(one: string, other: string): string {
-  let length = 0;
-  while (length < one.length && one[length] === other[length]) length += 1;
-  return one.slice(0, length);
-}
 
 export function lineOf({ key, revision, version, valueBytes }: KeyChange): HistoryLine {
   const kind = version === 0 ? 'delete' : version === 1 ? 'create' : 'update';
@@ -55,13 +50,84 @@ const joined = (earlier: HistoryLine, later: HistoryLine): HistoryLine => ({
   lastRevision: later.lastRevision,
 });
 
+/** Consecutive deletions in one folder. */
+interface FolderDeletions {
+  readonly folder: string;
+  /** One for each revision, or one for all once they are a mass deletion. */
+  lines: HistoryLine[];
+  revisionCount: number;
+}
+
+/** Returns the folder around all of them, unless most have a deeper one in common, so that the others are likely another change. */
+function treeOf(folders: readonly string[]): string | undefined {
+  const tree = folders.reduce(commonFolder);
+  const hasCluster = folders.some((one) => {
+    const near = folders.filter((other) => commonFolder(one, other).length > tree.length);
+    return near.length > folders.length / 2;
+  });
+  return hasCluster ? undefined : tree;
+}
+
+/**
+ * Tools such as kubectl delete key by key, so consecutive deletions can be one change. The undo of that change brings back all of its
+ * keys, so a mass deletion takes in no deletion outside its folder, however soon that follows.
+ */
+class DeletionRun {
+  /** The mass deletion of many folders, which precedes `#recent`. */
+  #tree: { readonly folder: string; line: HistoryLine } | undefined;
+  /** The deletions that can still become part of a line. */
+  #recent: FolderDeletions[] = [];
+
+  constructor(private readonly emit: (line: HistoryLine) => void) {}
+
+  add(deletion: HistoryLine): void {
+    const folder = folderOf(deletion.key);
+    if (this.#tree !== undefined && folder.startsWith(this.#tree.folder)) {
+      this.#tree.line = joined(this.#tree.line, deletion);
+      return;
+    }
+    if (this.#tree !== undefined) this.end();
+    const last = this.#recent.at(-1);
+    if (last?.folder === folder) {
+      last.lines.push(deletion);
+      last.revisionCount += 1;
+      if (last.revisionCount >= massDeletionCount) last.lines = [last.lines.reduce(joined)];
+      return;
+    }
+    this.#recent.push({ folder, lines: [deletion], revisionCount: 1 });
+    if (this.#recent.length === massDeletionCount) this.#joinFolders();
+  }
+
+  end(): void {
+    if (this.#tree !== undefined) this.emit(this.#tree.line);
+    this.#tree = undefined;
+    this.#emitOldest(this.#recent.length);
+  }
+
+  #joinFolders(): void {
+    const folder = treeOf(this.#recent.map((deletions) => deletions.folder));
+    if (folder === undefined) {
+      this.#emitOldest(1);
+      return;
+    }
+    this.#tree = { folder, line: this.#recent.flatMap(({ lines }) => lines).reduce(joined) };
+    this.#recent = [];
+  }
+
+  #emitOldest(count: number): void {
+    for (const { lines } of this.#recent.splice(0, count)) for (const line of lines) this.emit(line);
+  }
+}
+
 /** Turns changes in the order of their revisions into lines, and keeps the newest of those. */
 export class HistoryLines {
   #lines: HistoryLine[] = [];
   /** The deletions of the latest revision, which is not complete yet. */
   #deletion: HistoryLine | undefined;
-  /** The number of revisions in a row, at the end of the lines, that have only deleted. */
-  #runLength = 0;
+  /** The revisions in a row, after the lines, that have only deleted. */
+  readonly #run = new DeletionRun((line) => this.#push(line));
+  #lastPutRevision = 0;
+  #lastDeletionRevision = 0;
 
   constructor(
     private readonly limit: number,
@@ -75,39 +141,43 @@ export class HistoryLines {
     if (this.#deletion?.revision !== revision) this.#endRevision();
     if (kind === 'delete') this.#deletion = this.#deletion ? joined(this.#deletion, line) : line;
     else {
-      this.#runLength = 0;
-      this.#lines.push(line);
+      this.#run.end();
+      this.#lastPutRevision = revision;
+      this.#push(line);
     }
-    // The last lines can still become one.
-    const kept = this.limit + massDeletionRevisions;
-    if (this.#lines.length > 2 * kept) this.#lines = this.#lines.slice(-kept);
   }
 
   /** Forgets the changes that were added. */
   clear(): void {
+    this.#run.end();
     this.#lines = [];
     this.#deletion = undefined;
-    this.#runLength = 0;
   }
 
   /** Returns the newest first. */
   finish(): { readonly lines: HistoryLine[]; readonly hasMore: boolean } {
     this.#endRevision();
+    this.#run.end();
     return { lines: this.#lines.slice(-this.limit).reverse(), hasMore: this.#lines.length > this.limit };
+  }
+
+  #push(line: HistoryLine): void {
+    this.#lines.push(line);
+    // One line beyond the limit shows that there are more.
+    const kept = this.limit + 1;
+    if (this.#lines.length > 2 * kept) this.#lines = this.#lines.slice(-kept);
   }
 
   #endRevision(): void {
     const deletion = this.#deletion;
     if (deletion === undefined) return;
     this.#deletion = undefined;
-    const previous = this.#lines.at(-1)?.lastRevision ?? 0;
-    const previousMs = this.timeOf(previous) ?? Infinity;
-    if (this.authorOf(previous) !== this.authorOf(deletion.revision)) this.#runLength = 0;
-    if ((this.timeOf(deletion.revision) ?? 0) - previousMs > pauseMs) this.#runLength = 0;
-    this.#runLength += 1;
-    this.#lines.push(deletion);
-    if (this.#runLength < massDeletionRevisions) return;
-    const run = this.#lines.splice(this.#runLength === massDeletionRevisions ? -massDeletionRevisions : -2);
-    this.#lines.push(run.reduce(joined));
+    const { revision } = deletion;
+    const previous = this.#lastDeletionRevision;
+    this.#lastDeletionRevision = revision;
+    const isAfterPause = (this.timeOf(revision) ?? 0) - (this.timeOf(previous) ?? Infinity) > pauseMs;
+    if (isAfterPause || this.authorOf(previous) !== this.authorOf(revision)) this.#run.end();
+    if (revision === this.#lastPutRevision) this.#push(deletion);
+    else this.#run.add(deletion);
   }
 }

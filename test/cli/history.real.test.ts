@@ -127,4 +127,25 @@ describe('synod history', () => {
       lines.finish().lines.map(({ revision, keyCount, key }) => `${revision} ${keyCount} ${key}`),
     ).to.deep.equal(['1003 998 k/', '1002 1 k/1002', '1001 1 k/1001', '1000 1 k/1000', '999 1 k/999']);
   });
+
+  it('keeps the deletions in other folders out of the line of a mass deletion', () => {
+    const linesOf = (keys: readonly string[]) => {
+      const lines = new HistoryLines(50, () => undefined);
+      for (const [index, key] of keys.entries())
+        lines.add(lineOf({ key, revision: index + 2, version: 0, valueBytes: 0 }));
+      return lines
+        .finish()
+        .lines.reverse()
+        .map(({ keyCount, key }) => `${keyCount} ${key}`);
+    };
+    const other = 'g2/tokens/revoked';
+    for (const ends of [[''], ['/target'], ['/a', '/b', '/c']]) {
+      const routes = Array.from({ length: 60 }, (_, index) => ends.map((end) => `g2/routes/${index}${end}`));
+      const keys = routes.flat();
+      const mass = `${keys.length} g2/routes/`;
+      expect(linesOf([...keys, other])).to.deep.equal([mass, `1 ${other}`]);
+      expect(linesOf([other, 'g2/x', ...keys])).to.deep.equal([`1 ${other}`, '1 g2/x', mass]);
+      expect(linesOf(keys.toSpliced(3, 0, other))).to.include(`1 ${other}`);
+    }
+  });
 });

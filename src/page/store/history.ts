@@ -2,7 +2,8 @@
 
 import { z } from 'zod';
 import { TrailServiceService as service } from '../../../gen/synod/trail/v1/trail.js';
-import { commonPrefix, type HistoryLine } from '../../history/lines.js';
+import { commonPrefix } from '../../history/folders.js';
+import type { HistoryLine } from '../../history/lines.js';
 import { byText, firstRevision, isSummarized, listHistory, type History } from '../../history/list.js';
 import { readStored, readTrail, type ListStored, type Search } from '../../history/sources.js';
 import { fromBinaryString } from '../../runtime/bytes.js';
