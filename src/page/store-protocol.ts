@@ -117,11 +117,26 @@ export interface UndoQuery extends SelectedKeys {
   readonly writes: boolean;
 }
 
-export type UndoOutcome = 'restore' | 'revert' | 'delete' | 'changed' | 'new' | 'lease-ended' | 'too-large';
+export type UndoOutcome =
+  | 'restore'
+  | 'revert'
+  | 'delete'
+  | 'changed'
+  | 'new'
+  | 'lock'
+  | 'lease-ended'
+  | 'too-large';
 
 export interface UndoRow {
   readonly key: Binary;
   readonly outcome: UndoOutcome;
+}
+
+export interface UndoFolder {
+  readonly folder: Binary;
+  readonly keyCount: number;
+  /** Whether the count includes the keys of all folders below it. */
+  readonly hasSubfolders: boolean;
 }
 
 export interface UndoResult {
@@ -132,6 +147,8 @@ export interface UndoResult {
   readonly counts: Partial<Record<UndoOutcome, number>>;
   /** The first keys of each outcome. */
   readonly rows: readonly UndoRow[];
+  /** Each key that is written counts in one of them. */
+  readonly folders: readonly UndoFolder[];
   /** Why this user cannot write it; empty if that is possible. */
   readonly obstacle: string;
   readonly warnings: readonly string[];

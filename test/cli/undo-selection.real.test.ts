@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { Selection } from '../../src/backup/undo/selection.js';
 import { exitCodes } from '../../src/cli/errors.js';
 import { put, range, remove, type EtcdClient } from '../api/etcd/etcd-client.js';
@@ -130,21 +131,85 @@ describe('the keys of synod undo', () => {
       expect(await keysOf(client)).to.deep.equal(keys);
     }));
 
-  it('stay away from a Kubernetes namespace while the controller manager renews its lease', () =>
+  it('are never those of a lock or an election', () =>
     Groups.with({ groups: 1 }, async (groups) => {
       const client = etcdAt(groups)(1);
-      const lease = '/registry/leases/kube-system/kube-controller-manager';
-      const to = await putAndDelete(client, ['/registry/namespaces/shop']);
-      const restore = () => undo(groups, '--kubernetes-namespace', 'shop', '--to', to, '--yes');
-      await client.put(put(lease, ''));
+      const clerk = groups.clerk();
+      const leaseId = await clerk.leases.grant(600);
+      const released = [`app/lock/${BigInt(leaseId).toString(16)}`, `app/vote/${leaseId}`];
+      for (const key of [...released, 'app/worker']) await clerk.put(key, '', { leaseId });
+      const leader = await clerk.elect('app/leader', 'old');
+      const to = `${(await allOf(client)).header!.revision}`;
+      for (const key of [...released, 'app/worker']) await clerk.delete(key);
+      await leader.update('new');
+      await clerk.lock('app/held');
+      const held = (await clerk.holder('app/held'))!.key;
+
+      const preview = await undo(groups, 'app/', '--to', to, '--delete-new');
+      const written = await printedCommand(preview.stdout);
+      const free = await clerk.tryLock('app/lock');
+      expect(free, 'the released lock').not.to.equal(undefined);
+      expect(await clerk.tryLock('app/held'), 'the held lock').to.equal(undefined);
+      expect((await clerk.holder('app/leader'))?.value).to.equal('new');
+      for (const { stdout } of [preview, written]) {
+        expect(stdout).to.include('1 key restored, 4 keys skipped as part of a lock or an election');
+        for (const key of [...released, held]) expect(stdout).to.include(`(lock or election) "${key}"`);
+      }
+      expect(written.exitCode).to.equal(exitCodes.refused);
+    }));
+
+  it('are counted by folder in a preview', () =>
+    Groups.with({ groups: 1 }, async (groups) => {
+      const routes = Array.from({ length: 60 }, (_, index) => `g2/routes/${index}/target`);
+      const to = await putAndDelete(etcdAt(groups)(1), ['g2/owner', ...routes, 'g2/tokens/revoked']);
+      expect((await undo(groups, 'g2/', '--to', to)).stdout).to.include(
+        [
+          'would write in these folders:',
+          '  1 key in "g2/"',
+          '  60 keys in "g2/routes/" and its subfolders',
+          '  1 key in "g2/tokens/"',
+          'would leave 62 keys restored',
+        ].join('\n'),
+      );
+    }));
+
+  it('stay away from Kubernetes while the controller manager renews its lease', () =>
+    Groups.with({ groups: 1 }, async (groups) => {
+      const client = etcdAt(groups)(1);
+      const leases = ['/clusters/b/', '/registry/'].map(
+        (root) => `${root}leases/kube-system/kube-controller-manager`,
+      );
+      const objects = ['/registry/namespaces/shop', '/registry/pods/shop/a', '/clusters/b/pods/shop/a'];
+      const to = await putAndDelete(client, [...objects, '/app/a'], (key) =>
+        key === '/app/a' ? '' : 'k8s\0',
+      );
+      const restore = (...words: string[]) => undo(groups, ...words, '--to', to, '--yes');
+      const selections = [
+        ['--kubernetes-namespace', 'shop'],
+        ['/registry/pods/shop/'],
+        ['--exact', '/registry/pods/shop/a'],
+        ['/reg', '--allow-partial-name'],
+        ['', '--allow-empty-prefix'],
+        ['/clusters/b/pods/'],
+      ];
+      for (const lease of leases) await client.put(put(lease, ''));
       const manager = { isRunning: true };
       const renew = async () => {
-        while (manager.isRunning) await client.put(put(lease, ''));
+        while (manager.isRunning) {
+          for (const lease of leases) await client.put(put(lease, ''));
+          await sleep(100);
+        }
       };
-      const [, refusal] = await Promise.all([renew(), restore().finally(() => (manager.isRunning = false))]);
-      expect([refusal.exitCode, await keysOf(client)]).to.deep.equal([exitCodes.refused, [lease]]);
-      expect(refusal.stderr).to.include('kube-controller-manager is running');
-      expect((await restore()).stdout).to.include('1 key restored');
+      const attempts = Promise.all(selections.map((words) => restore(...words)));
+      const [, refusals] = await Promise.all([renew(), attempts.finally(() => (manager.isRunning = false))]);
+      expect(await keysOf(client)).to.deep.equal(leases);
+      for (const { exitCode, stderr } of refusals) {
+        expect(exitCode).to.equal(exitCodes.refused);
+        expect(stderr).to.include('kube-controller-manager is running');
+      }
+      expect(await restore('/app/')).to.include({ exitCode: 0, stderr: '' });
+      expect((await undo(groups, '/', '--to', to)).stderr).to.include('must be stopped');
+      expect((await restore('/')).stdout).to.include('3 keys restored');
     }));
 
   it('are those of a Kubernetes namespace, and none that only resembles them', () =>

@@ -182,6 +182,16 @@ describe('the keys and changes on the page, with users and TLS', function () {
     await clerk.transaction({ then: [{ delete: { prefix: 'shop/pair/' } }] });
   });
 
+  it('name each folder of an undo, also one whose key is not listed', async () => {
+    await fillFolder(clerk, 'shop/g2/routes/', 60);
+    await clerk.put('shop/g2/tokens/revoked', 'secret');
+    const { revision } = await clerk.transaction({ then: [{ delete: { prefix: 'shop/g2/' } }] });
+    const tab = await signIn('shop', `#prefix=shop/&key=shop/g2/&revision=${revision}&through=${revision}`);
+    await shows(tab.page, '.steps', 'and 11 more');
+    await shows(tab.page, '.folders', /60 keys in shop\/g2\/routes\/\s*1 key in shop\/g2\/tokens\//);
+    await inspect(tab, 'undo-folders');
+  });
+
   it('undo a large deletion in the other group on a phone, and show a user only its part', async () => {
     const groups = cluster();
     await groups.allow('');

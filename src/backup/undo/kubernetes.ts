@@ -1,9 +1,7 @@
 /** How the API server of Kubernetes names its keys. */
 
 import type { Clerk } from '../../client/clerk.js';
-import type { CallLimits } from '../../client/calls/retry-loop.js';
 import type { ListOptions } from '../../client/store/client.js';
-import type { Clock } from '../../runtime/clock.js';
 
 export const registry = '/registry/';
 
@@ -24,21 +22,10 @@ export function isInNamespace(key: string, name: string): boolean {
 export const isTerminating = (value: string): boolean =>
   value.includes('\n\vTerminating') || value.includes('"phase":"Terminating"');
 
-const managerLease = `${registry}leases/kube-system/kube-controller-manager`;
-/** The manager renews its lease every two seconds by default. */
-const renewalLimitMs = 5000;
-
-/** A manager without leader election has no lease, and cannot be detected. @throws ClerkError */
-export async function isManagerRunning(clerk: Clerk, limits: CallLimits, clock: Clock): Promise<boolean> {
-  const renewal = async (): Promise<number | undefined> => {
-    for await (const { revision } of clerk.list(managerLease, { ...limits, keysOnly: true })) return revision;
-    return undefined;
-  };
-  const before = await renewal();
-  if (before === undefined) return false;
-  await clock.sleep(renewalLimitMs, limits.signal);
-  return (await renewal()) !== before;
-}
+/** Whether a value is an object in protobuf, an encrypted one, or one in JSON. */
+export const isObject = (value: string): boolean =>
+  ['k8s\0', 'k8s:enc:'].some((start) => value.startsWith(start)) ||
+  /^\{(?:"kind":"\w+",)?"apiVersion":/.test(value);
 
 /** Reads one key of each kind, and skips the others. @throws ClerkError */
 export async function* kindFolders(clerk: Pick<Clerk, 'list'>, options: ListOptions): AsyncGenerator<string> {

@@ -6,8 +6,8 @@ import { namespaceKey } from './kubernetes.js';
 export interface UndoStep {
   /** A binary string. */
   readonly key: string;
-  /** `changed`: after the revision that the operator has seen. `new`: created since the target, and kept. */
-  readonly action: 'restore' | 'revert' | 'delete' | 'changed' | 'new';
+  /** `changed`: after the revision that the operator has seen. `new`: created since the target, and kept. `lock`: see `isClaim`. */
+  readonly action: 'restore' | 'revert' | 'delete' | 'changed' | 'new' | 'lock';
   readonly target: KeyState | undefined;
   /** Of the key as it was found; 0 if it does not exist. */
   readonly revision: number;
@@ -26,6 +26,18 @@ export const bytesOfStep = ({ key, target }: UndoStep): number =>
   key.length + (target ? bytesOfState(target) : key.length);
 
 /**
+ * Whether a key is a claim to a lock or an election, which is named after its lease: in hexadecimal by etcd's recipe, and in decimal by
+ * some libraries. A restored claim would block all contenders, and a deleted one would give the lock a second holder.
+ */
+function isClaim(state: KeyState | undefined): boolean {
+  if (state?.lease === undefined) return false;
+  const id = BigInt(state.lease);
+  const unsigned = BigInt.asUintN(64, id).toString(16);
+  const names = [id.toString(16), unsigned, unsigned.padStart(16, '0'), state.lease];
+  return names.some((name) => state.key.endsWith(`/${name}`));
+}
+
+/**
  * Compares the keys at three revisions. A key that equals its target needs no step, so an undo that was interrupted can run again.
  * @param seenKeys show which keys were deleted after `seenRevision`
  */
@@ -39,7 +51,8 @@ export async function* undoSteps(
     if (key === undefined || isEqual) continue;
     const isChanged = present ? present.modRevision > seenRevision : seen !== undefined;
     const write = target ? (present ? 'revert' : 'restore') : 'delete';
-    const action = write === 'delete' && !deletesNew ? 'new' : isChanged ? 'changed' : write;
+    const skip = isClaim(target) || isClaim(present) ? 'lock' : isChanged ? 'changed' : undefined;
+    const action = write === 'delete' && !deletesNew ? 'new' : (skip ?? write);
     const freesRoom = target === undefined || target.value.length < (present?.value.length ?? 0);
     const revisionWhenSeen = seen && seen.modRevision <= seenRevision ? seen.modRevision : undefined;
     yield {

@@ -47,14 +47,6 @@ export class Selection {
     return disjoint([...this.prefixes, ...(this.namespaces.length > 0 ? [registry] : [])], this.#keys);
   }
 
-  get warnings(): string[] {
-    if (![...this.prefixes, ...this.#keys].some((name) => name.startsWith(registry))) return [];
-    return [
-      'kube-controller-manager and all operators of these objects must be stopped while the undo writes; ' +
-        'otherwise they delete or duplicate objects',
-    ];
-  }
-
   /** Whether a key is selected only because its name continues a prefix, as `users/anna` continues `users/ann`. */
   isLongerName(key: string): boolean {
     return !this.#includes(key, (prefix) => isWholeName(prefix, key));

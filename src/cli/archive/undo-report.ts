@@ -1,3 +1,4 @@
+import { FolderCounts } from '../../history/folders.js';
 import { ExternalSort } from '../../nodejs/external-sort.js';
 import { fromBinaryString } from '../../runtime/bytes.js';
 import { differenceLines } from '../../runtime/difference.js';
@@ -13,6 +14,7 @@ const labels: Record<Outcome, readonly [line: string, summary: string]> = {
   revert: ['revert', 'reverted'],
   delete: ['delete', 'deleted'],
   changed: ['skip (changed since the preview)', 'skipped because of a later change'],
+  lock: ['skip (lock or election)', 'skipped as part of a lock or an election'],
   'lease-ended': ['skip (its lease has ended)', 'skipped because of an ended lease'],
   'too-large': ['skip (too large for a transaction)', 'skipped because of the request limit'],
   new: ['keep (created since)', 'created since and kept'],
@@ -29,6 +31,7 @@ interface UndoResult {
 export class UndoReport {
   writeCount = 0;
   readonly #counts = new Map<string, number>();
+  readonly #writtenFolders = new FolderCounts();
   readonly #warnings: string[] = [];
   /** JSON is printed at the end, because an error takes its place. */
   readonly #keys = new ExternalSort<{ key: string; action: Outcome; diff: string | undefined }>({
@@ -44,7 +47,10 @@ export class UndoReport {
 
   readonly add: Report = async (key, action) => {
     this.#counts.set(action, 1 + (this.#counts.get(action) ?? 0));
-    if (isWrite(action)) this.writeCount += 1;
+    if (isWrite(action)) {
+      this.writeCount += 1;
+      this.#writtenFolders.add(key);
+    }
     const difference = isWrite(action) ? this.#differences.get(key) : undefined;
     this.#differences.delete(key);
     if (this.isJson) await this.#keys.add({ key, action, diff: difference && joinLines(difference) });
@@ -89,6 +95,7 @@ export class UndoReport {
       const count = this.#counts.get(outcome);
       return count === undefined ? [] : `${counted(count, 'key')} ${label}`;
     });
+    if (!isWritten) this.#printFolders();
     if (parts.length === 0) this.#print(`the keys are as at revision ${to}\n`);
     else this.#print(`${isWritten ? '' : 'would leave '}${parts.join(', ')}\n`);
     if (command !== undefined) this.#print(`nothing was written; to write it, run:\n  ${command}\n`);
@@ -96,6 +103,17 @@ export class UndoReport {
 
   close(): Promise<void> {
     return this.#keys.close();
+  }
+
+  /** One key of another folder is easy to miss in a long list. */
+  #printFolders(): void {
+    const { rows } = this.#writtenFolders;
+    if (rows.length < 2) return;
+    const lines = rows.map(({ folder, keyCount, hasSubfolders }) => {
+      const place = folder === '' ? 'the top folder' : keyText(fromBinaryString(folder));
+      return `${counted(keyCount, 'key')} in ${place}${hasSubfolders ? ' and its subfolders' : ''}`;
+    });
+    this.#print(joinLines(['would write in these folders:', ...indented(lines)]));
   }
 
   async #printJson(result: UndoResult): Promise<void> {

@@ -15,7 +15,7 @@ import { keyText, refused } from '../shards/calls.js';
 import { fileFailure } from '../snapshot/commands.js';
 import { hint } from '../hints.js';
 import type { Terminal } from '../terminal.js';
-import { isManagerRunning } from '../../backup/undo/kubernetes.js';
+import { ControllerGuard, ControllersMayRun } from '../../backup/undo/controllers.js';
 import { inCreationOrder, isWrite, type UndoStep } from '../../backup/undo/plan.js';
 import { UndoReport } from './undo-report.js';
 import { Selection } from '../../backup/undo/selection.js';
@@ -89,6 +89,10 @@ const remedies: ReadonlyMap<Outcome, string> = new Map([
     'changed',
     'keys that have changed since the preview were skipped; to undo those changes too, preview again without --seen',
   ],
+  [
+    'lock',
+    'keys that are named after their lease were skipped, because only the owner of a lock may take or release it',
+  ],
   ['lease-ended', 'keys whose lease has ended were skipped; their owners must write them again'],
   [
     'too-large',
@@ -124,21 +128,21 @@ export async function undoCommand(
   if (flags.viewService !== undefined) throw refused('primary-backup keeps no history');
   const report = new UndoReport(terminal, json);
   const run = async (clerk: Clerk, limits: CallLimits): Promise<Undo> => {
-    if (yes && kubernetesNamespace.length > 0 && (await isManagerRunning(clerk, limits, realClock)))
-      throw refused(
-        'kube-controller-manager is running, and would delete or duplicate objects; stop it on all control plane nodes, and run the command again',
-      );
     const undo = await readUndo(selection, { clerk, limits, flags, terminal });
-    const steps = flags.allowPartialName ? undo.steps : withWholeNames(undo.steps, selection);
+    const named = flags.allowPartialName ? undo.steps : withWholeNames(undo.steps, selection);
+    const guard = new ControllerGuard(clerk, limits, realClock);
+    const steps = guard.check(named, yes ? 'write' : 'preview');
     if (yes) {
       const writer = new UndoWriter(clerk, limits, await unitsOf(flags, terminal), report.add);
-      await writer.write(inCreationOrder(steps));
+      await writer.write(inCreationOrder(steps)).catch((error: unknown) => {
+        throw error instanceof ControllersMayRun ? refused(error.message) : error;
+      });
     } else await preview(flags.diff ? report.withDifferences(steps) : steps, clerk, limits, report.add);
+    for (const warning of guard.warnings) report.warn(warning);
     return undo;
   };
   try {
     const undo = await call(yes ? 'undo' : 'list', flags, terminal, run);
-    for (const warning of selection.warnings) report.warn(warning);
     if (undo.earlierTo !== undefined)
       report.warn(`the changes at exactly that time are kept; to undo them too, use --to ${undo.earlierTo}`);
     const skipped = [...remedies].filter(([outcome]) => yes && report.has(outcome));

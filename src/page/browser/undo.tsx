@@ -18,11 +18,12 @@ const outcomes: Record<UndoOutcome, readonly [planned: string, done: string]> = 
   delete: ['to delete', 'deleted'],
   changed: ['changed again later, to be left alone', 'changed later, and left alone'],
   new: ['created since, to be kept', 'created since, and kept'],
+  lock: ['of a lock or an election, to be skipped', 'skipped as part of a lock or an election'],
   'lease-ended': ['with an ended lease, to be skipped', 'skipped because of an ended lease'],
   'too-large': ['too large for a request', 'skipped because of the request limit'],
 };
 const writes: readonly UndoOutcome[] = ['restore', 'revert', 'delete'];
-const skips: readonly UndoOutcome[] = ['changed', 'lease-ended', 'too-large'];
+const skips: readonly UndoOutcome[] = ['changed', 'lock', 'lease-ended', 'too-large'];
 const order: readonly UndoOutcome[] = [...writes, ...skips, 'new'];
 
 const countOf = ({ counts }: UndoResult, wanted: readonly UndoOutcome[]): number =>
@@ -107,6 +108,27 @@ function Steps(props: Omit<StepProps, 'row'>): JSX.Element {
     );
   };
   return <>{order.map(groupOf)}</>;
+}
+
+/** The list of keys is cut off, and one key of another folder is easy to miss in it. */
+function Folders({ result }: { result: UndoResult }): JSX.Element | null {
+  const { folders, rows } = result;
+  const listedCount = rows.filter(({ outcome }) => writes.includes(outcome)).length;
+  if (folders.length < 2 && listedCount === countOf(result, writes)) return null;
+  return (
+    <div class="folders">
+      <h4>The undo writes</h4>
+      <ul>
+        {folders.map(({ folder, keyCount, hasSubfolders }) => (
+          <li key={folder}>
+            <b>{counted(keyCount, 'key')}</b> in{' '}
+            {folder !== '' ? <code>{toText(folder)}</code> : 'the top folder'}
+            {hasSubfolders && ' and its subfolders'}
+          </li>
+        ))}
+      </ul>
+    </div>
+  );
 }
 
 function InTerminal({ command }: { command: string | undefined }): JSX.Element {
@@ -207,6 +229,7 @@ function Plan({ query, writeObstacle, trackUndo, close }: PlanProps): JSX.Elemen
         !isWriting &&
         count > 0 &&
         result.warnings.map((warning) => <p class="callout warn">Warning: {warning}.</p>)}
+      {result && !isWriting && <Folders result={result} />}
       {result && <Steps key={isWriting} result={result} to={query.to} isWritten={isWriting} />}
       <div class="buttons">
         {result && !isWriting && count > 0 && (

@@ -5,12 +5,15 @@ import { z } from 'zod';
 import { ShardServiceService } from '../../../gen/synod/shard/v1/shard.js';
 import { TrailServiceService } from '../../../gen/synod/trail/v1/trail.js';
 import { hasReason, type KeyLister } from '../../backup/key-states.js';
+import { ControllerGuard, ControllersMayRun } from '../../backup/undo/controllers.js';
 import { bytesOfStep, inCreationOrder, isWrite, type UndoStep } from '../../backup/undo/plan.js';
 import { UndoReader } from '../../backup/undo/read.js';
 import { Selection } from '../../backup/undo/selection.js';
 import { preview, UndoWriter, type Report } from '../../backup/undo/write.js';
 import { isResponseTooLarge } from '../../client/calls/retry-policy.js';
 import { unitNamer } from '../../client/store/units.js';
+import { FolderCounts } from '../../history/folders.js';
+import { realClock } from '../../nodejs/clock.js';
 import { fromBinaryString } from '../../runtime/bytes.js';
 import { oneKey } from '../../state/mvcc/key-range.js';
 import { binary } from '../binary.js';
@@ -58,6 +61,7 @@ export class Undo {
   doneKeys = 0;
   readonly #counts: Partial<Record<UndoOutcome, number>> = {};
   readonly #rows: UndoRow[] = [];
+  readonly #writtenFolders = new FolderCounts();
   #rowKeyBytes = 0;
   #writtenKeys = 0;
   #forbiddenKeys = 0;
@@ -81,6 +85,7 @@ export class Undo {
       if (error instanceof TooLarge || isResponseTooLarge(error))
         return { kind: 'too-large', command: this.#command() };
       if (hasReason(error, 'REVISION_COMPACTED')) return this.#needsArchive();
+      if (error instanceof ControllersMayRun) throw new PageError(409, `Not written: ${error.message}.`);
       if (!this.query.writes) throw asPageError(error, 'No preview');
       if (error instanceof PageError) throw error;
       const { message } = asPageError(error, `The undo has stopped (keys written: ${this.#writtenKeys})`);
@@ -105,7 +110,9 @@ export class Undo {
       : undefined;
 
     const reader = new UndoReader(this.#selection, this.#countingLister(), {});
-    const steps = this.#checked(reader.stepsTo(reader.listAt(to), { present, seen, previewed, deletesNew }));
+    const planned = reader.stepsTo(reader.listAt(to), { present, seen, previewed, deletesNew });
+    const guard = new ControllerGuard(this.#client, {}, realClock);
+    const steps = guard.check(this.#checked(planned), query.writes ? 'write' : 'preview');
     if (query.writes) {
       const writer = new UndoWriter(this.#client, {}, unitNamer(map?.rules ?? []), this.#report);
       await writer.write(inCreationOrder(steps));
@@ -116,8 +123,9 @@ export class Undo {
       present,
       counts: this.#counts,
       rows: this.#rows,
+      folders: this.#writtenFolders.rows,
       obstacle: this.#obstacle,
-      warnings: this.#selection.warnings,
+      warnings: guard.warnings,
       command: this.#command(),
     };
   }
@@ -166,7 +174,10 @@ export class Undo {
     const count = 1 + (this.#counts[outcome] ?? 0);
     this.#counts[outcome] = count;
     this.doneKeys += 1;
-    if (isWrite(outcome)) this.#writtenKeys += 1;
+    if (isWrite(outcome)) {
+      this.#writtenKeys += 1;
+      this.#writtenFolders.add(key);
+    }
     if (count <= limits.rowsOfOutcome && this.#rowKeyBytes < limits.rowKeyBytes) {
       this.#rows.push({ key, outcome });
       this.#rowKeyBytes += key.length;

@@ -1,11 +1,13 @@
 import { expect } from 'chai';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { KVService } from '../../../gen/etcdserverpb/rpc.js';
 import type { Clerk } from '../../../src/index.js';
 import type { Calls } from '../../../src/page/protocol.js';
 import type { ChangeRow, KeyRow, UndoQuery, UndoResult, UndoView } from '../../../src/page/store-protocol.js';
 import { fillFolder, useGroups } from '../../support/page-groups.js';
+import { rejection } from '../../support/rejection.js';
 import { history, synod } from '../../trail/recorded.js';
 
 const folders = { 'bulk/': 4500, 'payroll/': 1000, 'shop/items/': 300, 'shop/orders/': 200 };
@@ -237,6 +239,50 @@ describe('the views of the store on the page, with 6,000 keys in two groups', fu
     const names = ['one', 'two', 'updated', 'created', 'deleted'];
     const values = await Promise.all(names.map((name) => clerk.get(`shop/alone/${name}`)));
     expect(values).to.deep.equal(['old', 'later', 'later', 'later', '']);
+  });
+
+  it('undo a mass deletion without the deletion in another folder that follows it', async () => {
+    await fillFolder(clerk, 'shop/g2/routes/', 60);
+    await clerk.put('shop/g2/tokens/revoked', 'secret');
+    for (const key of await listed('shop/g2/')) await clerk.delete(key);
+    const { key, revision, lastRevision } = (await allChanges('shop/g2/')).find(
+      ({ kind, keyCount }) => kind === 'delete' && keyCount > 1,
+    )!;
+    const all = await undo({
+      key: 'shop/g2/',
+      isPrefix: true,
+      to: revision - 1,
+      deletesNew: false,
+      writes: false,
+    });
+    const change = { to: revision - 1, seen: lastRevision, deletesNew: true, isOneChange: true };
+    await undo({ key, isPrefix: true, ...change, writes: true });
+    expect(await clerk.find('shop/g2/tokens/revoked')).to.equal(undefined);
+    expect(await listed('shop/g2/')).to.have.length(60);
+    expect((all as UndoResult).folders).to.deep.equal([
+      { folder: 'shop/g2/routes/', keyCount: 60, hasSubfolders: false },
+      { folder: 'shop/g2/tokens/', keyCount: 1, hasSubfolders: false },
+    ]);
+  });
+
+  it('write no object of Kubernetes under a running controller manager', async () => {
+    const lease = '/registry/leases/kube-system/kube-controller-manager';
+    const key = '/registry/pods/shop/a';
+    await clerk.put(lease, '');
+    await clerk.put(key, 'k8s\0');
+    const { revision } = await clerk.transaction({ then: [{ delete: key }] });
+    const manager = { isRunning: true };
+    const renew = async () => {
+      while (manager.isRunning) {
+        await clerk.put(lease, '');
+        await sleep(100);
+      }
+    };
+    const query = { key, isPrefix: false, to: revision - 1, seen: revision, deletesNew: true, writes: true };
+    const attempt = rejection(undo(query), Error).finally(() => (manager.isRunning = false));
+    const [, refusal] = await Promise.all([renew(), attempt]);
+    expect(refusal.message).to.match(/^409 .*kube-controller-manager is running/);
+    expect(await clerk.find(key)).to.equal(undefined);
   });
 
   it('undo a key that is not text, and leave its neighbours', async () => {
