@@ -1,10 +1,10 @@
 import { expect } from 'chai';
+import { oldestServedVersion } from '../../../src/state/versions.js';
 import { temporaryDirectory } from '../../system/processes/temporary-directory.js';
 import type { MixedCluster } from './cluster.js';
 import { expectContents, limits, numberedEntries, putAll, revokeLease } from './contents.js';
 import { readKilledFixture, type KilledRecord, type Lineage, type Role } from './killed-fixture.js';
 import { withClerk } from './life.js';
-import { lastRelease } from './releases.js';
 import { current } from './software.js';
 
 /** Adds the writes in doubt that have happened to the contents. A new write first closes the slots that they could still fill. */
@@ -34,7 +34,8 @@ export function itOpensKilled(lineage: Lineage, engine: string, dead: Role | und
         cluster.ids.filter((id) => !late.includes(id)),
       );
       await settleDoubts(cluster, record);
-      expect(await cluster.stateVersion()).to.equal(lastRelease.stateVersion);
+      const versions = lineage.releases.map(({ stateVersion }) => stateVersion);
+      expect(await cluster.stateVersion()).to.equal(Math.max(oldestServedVersion, ...versions));
       await expectContents(cluster, current, contents);
 
       await cluster.start(current, late);

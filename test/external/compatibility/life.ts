@@ -78,6 +78,9 @@ export async function runOn(cluster: MixedCluster, release: Release, contents: C
   const software = await builtSoftware(release);
   await cluster.stop('SIGKILL');
   await cluster.start(software);
+  // Earlier releases raise the version without a wait.
+  if (release.stateVersion >= 18)
+    await software.run('finish-upgrade', '--timeout', '2m', '--endpoints', cluster.endpoints.join());
   await cluster.untilStateVersion(release.stateVersion);
   await withClerk(cluster, software, async (clerk) => {
     await putAll(clerk, contents, numberedEntries(release.name, 20, 100));

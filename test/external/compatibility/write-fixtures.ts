@@ -1,6 +1,6 @@
 /**
  * Writes the fixtures of a new format generation. To be run before the first release that writes it:
- * `node build/test/external/compatibility/write-fixtures.js format-18`.
+ * `node build/test/external/compatibility/write-fixtures.js format-19`.
  */
 import { copyFile, mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

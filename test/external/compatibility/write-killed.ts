@@ -1,6 +1,6 @@
 /**
  * Lets releases write the fixtures that are killed under load. It needs the git history:
- * `node build/test/external/compatibility/write-killed.js release-0.7.0`.
+ * `node build/test/external/compatibility/write-killed.js release-0.8.0`.
  */
 import { votingEngines } from './fixture.js';
 import { lineages, writeKilledFixture } from './killed-fixture.js';

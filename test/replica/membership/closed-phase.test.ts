@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { stateVersions } from '../../../src/state/versions.js';
 import { CallError } from '../../../src/rpc/call-error.js';
 import { Cancellation } from '../../../src/runtime/cancellation.js';
 import { latestRelease, type Installation } from '../../../src/sim/clusters/software.js';
@@ -59,7 +60,9 @@ for (const engine of ['omnipaxos', 'paxos'] as const)
         await cluster.pass(5000);
         expect(cluster.replica(1).status().stateVersion).to.equal(17);
         start(latestRelease, 3);
-        await cluster.until(() => cluster.isConverged && cluster.replica(3).status().stateVersion === 18);
+        await cluster.until(
+          () => cluster.isConverged && cluster.replica(3).status().stateVersion === stateVersions.maximum,
+        );
       });
 
     it('ends by itself in a cluster of one replica', async () => {

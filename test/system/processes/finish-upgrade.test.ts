@@ -83,7 +83,7 @@ describe('a cluster that was upgraded from state version 17', () => {
   const versionsOf = ({ replicas, discovered }: Status) =>
     [...replicas, ...discovered].map(({ stateVersion }) => stateVersion);
   const isWaiting = ({ replicas }: Status) => replicas[0]?.stateVersionRisesInMs !== null;
-  const isRaised = (status: Status) => versionsOf(status).every((version) => version === 18);
+  const isRaised = (status: Status) => versionsOf(status).every((version) => version === 19);
 
   beforeEach(async () => {
     directory = await temporaryDirectory();
@@ -116,7 +116,7 @@ describe('a cluster that was upgraded from state version 17', () => {
     const waiting = await untilStatus(first, isWaiting);
     expect(waiting.replicas[0]?.stateVersionRisesInMs).to.be.closeTo(24 * 3_600_000, 2 * hangLimitMs);
     expect(waiting.summary.upgrade).to.match(
-      /rises to 18 in about 24 hours.*synod finish-upgrade.*access file/,
+      /rises to 19 in about 24 hours.*synod finish-upgrade.*access file/,
     );
     expect((await synod(first, 'status')).stdout).to.include('finish-upgrade');
     expect((await synod(first, 'unprotect')).stderr).to.include('synod finish-upgrade');
@@ -142,12 +142,12 @@ describe('a cluster that was upgraded from state version 17', () => {
     expect(versionsOf(held)).to.deep.equal([17, 17, 17]);
     expect(await synod(first, 'finish-upgrade')).to.include({
       exitCode: 0,
-      stdout: 'raised the state version from 17 to 18\n',
+      stdout: 'raised the state version from 17 to 19\n',
     });
     const finished = await untilStatus(first);
-    expect([versionsOf(finished), finished.summary.upgrade]).to.deep.equal([[18, 18, 18], '']);
+    expect([versionsOf(finished), finished.summary.upgrade]).to.deep.equal([[19, 19, 19], '']);
     expect(JSON.parse((await synod(third, 'finish-upgrade', '--json')).stdout)).to.deep.equal({
-      groups: [{ group: 1, previousStateVersion: 18, stateVersion: 18 }],
+      groups: [{ group: 1, previousStateVersion: 19, stateVersion: 19 }],
     });
   });
 
@@ -170,7 +170,7 @@ describe('a cluster that was upgraded from state version 17', () => {
     expect(await synod(spare, 'finish-upgrade')).to.include({
       exitCode: 0,
       stdout:
-        'group 1: raised the state version from 17 to 18\ngroup 2: raised the state version from 17 to 18\n',
+        'group 1: raised the state version from 17 to 19\ngroup 2: raised the state version from 17 to 19\n',
     });
   });
 
@@ -184,7 +184,7 @@ describe('a cluster that was upgraded from state version 17', () => {
       ...['--listen-client-urls', `http://${address}`, '--advertise-client-urls', `http://${address}`],
     ]);
     await untilStatus(address, isWaiting);
-    expect((await synod(address, 'finish-upgrade')).stdout).to.include('from 17 to 18');
+    expect((await synod(address, 'finish-upgrade')).stdout).to.include('from 17 to 19');
   });
 
   it('does not wait during an import from etcd', async () => {

@@ -1,10 +1,11 @@
 import { expect } from 'chai';
+import { oldestServedVersion } from '../../../../src/state/versions.js';
 import { temporaryDirectory } from '../../../system/processes/temporary-directory.js';
 import { MixedCluster } from '../cluster.js';
 import { expectContents, numberedEntries, putAll, revokeLease, type Contents } from '../contents.js';
 import { votingEngines } from '../fixture.js';
 import { runOn, withClerk } from '../life.js';
-import { lastRelease, releases } from '../releases.js';
+import { canRollFrom, releases } from '../releases.js';
 import { current, type Software } from '../software.js';
 import { stoppedLog } from '../stopped-log.js';
 import { whileCounting } from './counters.js';
@@ -32,7 +33,7 @@ async function returnOnOldRelease(cluster: MixedCluster, id: number, old: Softwa
 }
 
 describe('a release from which an upgrade cannot roll', () => {
-  for (const release of releases.filter((one) => one !== lastRelease))
+  for (const release of releases.filter((one) => !canRollFrom(one)))
     for (const engine of votingEngines)
       it(`survives the attempt, and is upgraded by a stop of all members: ${release.name}, ${engine}`, async () => {
         const directory = await temporaryDirectory();
@@ -52,7 +53,7 @@ describe('a release from which an upgrade cannot roll', () => {
 
           await cluster.stop('SIGTERM');
           await cluster.start(current, [1, 3]);
-          await cluster.untilStateVersion(lastRelease.stateVersion);
+          await cluster.untilStateVersion(oldestServedVersion);
           await expectContents(cluster, current, contents);
 
           await returnOnOldRelease(cluster, 2, old, contents);

@@ -9,17 +9,17 @@ import { MixedCluster } from '../cluster.js';
 import { expectContents, loadPrefix, revisionAt, type Contents } from '../contents.js';
 import { votingEngines } from '../fixture.js';
 import { catchUpBySnapshot, createCluster, goOnLiving, writeSnapshots } from '../life.js';
-import { lastRelease } from '../releases.js';
+import { canRollFrom, releases, type Release } from '../releases.js';
 import { builtSoftware, current, type Software } from '../software.js';
 import { whileCounting } from './counters.js';
 
-describe(`a rolling upgrade from ${lastRelease.name} under the load of its clerks`, () => {
+function itRollsFrom(release: Release): void {
   let directory: TemporaryDirectory;
   let cluster: MixedCluster;
   let old: Software;
   beforeEach(async () => {
     directory = await temporaryDirectory();
-    old = await builtSoftware(lastRelease);
+    old = await builtSoftware(release);
   });
   afterEach(async () => {
     await cluster.stop('SIGKILL');
@@ -44,7 +44,7 @@ describe(`a rolling upgrade from ${lastRelease.name} under the load of its clerk
         await restart(others, current);
         await writeSnapshots(cluster, current, contents);
         await expectContents(cluster, current, contents);
-        expect(await cluster.stateVersion()).to.equal(lastRelease.stateVersion);
+        expect(await cluster.stateVersion()).to.equal(release.stateVersion);
         expect(await synod('status', '--endpoints', cluster.endpoints.join())).to.include('finish-upgrade');
 
         // The older release installs a snapshot of the current one, and opens the directories that it has written.
@@ -84,4 +84,7 @@ describe(`a rolling upgrade from ${lastRelease.name} under the load of its clerk
     await cluster.stop('SIGTERM');
     for (const id of cluster.ids) expect(expectEachOnce(trailOf(id), revision)).to.deep.equal([]);
   });
-});
+}
+
+for (const release of releases.filter(canRollFrom))
+  describe(`a rolling upgrade from ${release.name} under the load of its clerks`, () => itRollsFrom(release));
