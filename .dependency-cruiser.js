@@ -126,7 +126,7 @@ for (const [position, [folder, below]] of Object.entries(layers).entries()) {
 const orders = {
   state: `limits.ts upgrade/thresholds.ts versions.ts mvcc messages auth quotas administration.ts import operation.ts machine-options.ts codec sessions
     validate.ts chunks texts upgrade digest snapshot shards reads usage state.ts parts writes`,
-  replica: `change-follower.ts clock-revision.ts leases queue requests membership engine state-file directory health snapshots shards`,
+  replica: `change-follower.ts clock-revision.ts majority-clock.ts leases queue requests membership engine state-file directory health snapshots shards`,
   api: `request-throttle.ts traffic access call once.ts table.ts admin kv etcd shards quotas trail usage`,
 };
 

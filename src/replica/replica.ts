@@ -230,7 +230,7 @@ export class Replica<Opened extends Engine = Engine> {
   }
 
   status(): ReplicaStatus {
-    const { settings, engineName, readiness, divergenceDetector } = this.#parts;
+    const { settings, engineName, readiness, divergenceDetector, majorityClock, requestAges } = this.#parts;
     return replicaStatus({
       registry: this.registry,
       state: this.#state,
@@ -247,7 +247,8 @@ export class Replica<Opened extends Engine = Engine> {
       directory: settings.directory,
       agreedCheckpoint: divergenceDetector.agreed,
       digestChecks: { ...divergenceDetector.checks },
-      unavailableReason: readiness.trouble || (settings.warning?.() ?? ''),
+      unavailableReason:
+        readiness.trouble || (settings.warning?.() ?? '') || majorityClock.trouble || requestAges.trouble,
     });
   }
 

@@ -47,6 +47,7 @@ import { Participation } from './participation.js';
 import { Readiness } from './readiness.js';
 import type { ReplicaOptions, ReplicaSettings } from './replica-options.js';
 import { KeyValueFrontend } from './requests/frontend.js';
+import { MajorityClock } from './majority-clock.js';
 import { RequestAges } from './requests/request-ages.js';
 import { RunState } from './run-state.js';
 import { LocalGroup } from './shards/local-group.js';
@@ -78,11 +79,13 @@ interface Core<Opened extends Engine = Engine> extends Agreement<Opened> {
   readonly precedence: () => number;
   readonly group: LocalGroup;
   readonly participation: Participation;
+  readonly majorityClock: MajorityClock;
   readonly firstRevision: FirstRevision;
 }
 
 export interface Parts<Opened extends Engine = Engine> extends Core<Opened> {
   readonly membership: MembershipManager;
+  readonly requestAges: RequestAges;
   readonly frontend: KeyValueFrontend;
   readonly pendingRenewals: PendingRenewals;
   readonly leaseExpiry: LeaseExpiry;
@@ -190,6 +193,12 @@ function wireCore<Opened extends Engine>(
   const acting = (): ReplicaId | undefined => actingReplica(actingSource);
   const phase = newPhase(agreement, helloProtocol);
   const group = newGroup(agreement, phase, acting);
+  const majorityClock = new MajorityClock({
+    registry,
+    clock: settings.clock,
+    unixTimeMs: settings.unixTimeMs ?? (() => 0),
+    toleranceMs: keptRequestLimitsOf(settings.overrides ?? {}).aheadMs,
+  });
   return {
     ...agreement,
     helloProtocol,
@@ -209,7 +218,8 @@ function wireCore<Opened extends Engine>(
       disks,
       group,
     }),
-    firstRevision: new FirstRevision(state, log, settings),
+    majorityClock,
+    firstRevision: new FirstRevision(state, log, majorityClock, settings),
   };
 }
 
@@ -252,6 +262,7 @@ function wireServices<Opened extends Engine>(core: Core<Opened>): Parts<Opened> 
   return {
     ...core,
     membership,
+    requestAges,
     frontend,
     pendingRenewals,
     leaseExpiry,
@@ -302,14 +313,22 @@ const newPhase = (agreement: Agreement, helloProtocol: HelloProtocol): ClosedPha
     closing: shareable(agreement.run.closing),
   });
 
-const newRequestAges = ({ settings, run, state, registry, engine, participation }: Core): RequestAges =>
+const newRequestAges = ({
+  settings,
+  run,
+  state,
+  registry,
+  engine,
+  participation,
+  majorityClock,
+}: Core): RequestAges =>
   new RequestAges({
     state,
     log: engine.log,
     clock: settings.clock,
     closing: shareable(run.closing),
     limits: keptRequestLimitsOf(settings.overrides ?? {}),
-    unixTimeMs: settings.unixTimeMs ?? (() => 0),
+    majorityClock,
     canPropose: () => participation.participates() && (engine.leader?.replica ?? registry.me) === registry.me,
   });
 
@@ -479,6 +498,7 @@ const helloOf = (parts: Parts): Hello =>
 function deliverHello(parts: Parts, peer: ReplicaId, hello: Hello, askedMs: number | undefined): void {
   const { log } = parts.engine;
   parts.lagMeter.record(log.applied, parts.settings.clock.now());
+  if (askedMs !== undefined) parts.majorityClock.onResponse(peer, hello.unixTimeMs, askedMs);
   parts.leaseExpiry.onReport(peer, hello.leases, askedMs);
   parts.membership.onHello(peer, hello);
   if (hello.lastSlot !== undefined) log.catchUpWith(peer, hello.lastSlot);

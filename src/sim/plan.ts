@@ -52,6 +52,7 @@ export interface Plan {
   readonly engine: AnyEngineName;
   readonly seed: number;
   readonly replicas: number;
+  readonly changesMembers: boolean;
   readonly groups: number;
   readonly faultPolicy: FaultPolicy;
   readonly networkConditions: NetworkConditions;
@@ -164,6 +165,7 @@ export function drawPlan(options: SimulationOptions): Plan {
     checkpointIntervalSlots: 8 + random.below(9),
     sliceLimits: deriveSeed(seed, 'slices') % 2 === 0 ? tinySlices : undefined,
     slotLimitBytes: deriveSeed(seed, 'slot limit') % 3 === 0 ? 1 : undefined,
+    changesMembers,
     keptRequestLimits: forgetsRequests ? tinyRequestTable : undefined,
     logLimits: { slots: 12 + random.below(25), bytes: 64 * 1024 },
     stateMemoryBytes:
@@ -198,7 +200,8 @@ function drawUpgrade(faults: readonly Fault[], seed: number): Pick<Plan, 'faults
   const upgrade = faults.find(({ kind }) => kind === 'upgrade');
   if (upgrade === undefined) return { faults, earlierStateVersion: undefined };
   const random = seededRandom(deriveSeed(seed, 'earlier software'));
-  if (random.below(2) === 0) return { faults, earlierStateVersion: oldestServedVersion };
+  const served = oldestServedVersion + random.below(stateVersions.maximum - oldestServedVersion);
+  if (random.below(2) === 0) return { faults, earlierStateVersion: served };
   const early: Fault = {
     ...upgrade,
     kind: 'upgrade',

@@ -49,7 +49,7 @@ export interface KeptRequestLimits {
   readonly leastCount: number;
   /** A younger id stays unless its call has stated its start. */
   readonly ageMs: number;
-  /** How far the start of a call may be ahead of the clock of a replica. */
+  /** How far the start of a call may be ahead of the clocks of the majority. Its id stays for at least twice as long. */
   readonly aheadMs: number;
 }
 

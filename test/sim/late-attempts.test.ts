@@ -1,104 +1,7 @@
 import { expect } from 'chai';
-import { KVServiceService as keyValues } from '../../gen/synod/kv/v1/kv.js';
 import { ShardServiceService as shards } from '../../gen/synod/shard/v1/shard.js';
-import { toCallError } from '../../src/rpc/call-error.js';
-import { ApiTransport } from '../../src/sim/clusters/api-transport.js';
-import type { VotingCluster } from '../../src/sim/clusters/voting-cluster.js';
-import { epochMs } from '../../src/sim/monitors/trail-times.js';
-import { keptRequestLimits } from '../../src/state/limits.js';
-import { requestName } from '../../src/state/sessions/request-name.js';
 import { mapOf } from '../../src/state/shards/map-versions.js';
-import { seed } from '../support/run-settings.js';
-import { SimulatedGroups } from '../support/simulated-groups.js';
-
-const limits = {
-  ...keptRequestLimits,
-  bytes: 3000,
-  blockBytes: 100,
-  leastCount: 1,
-  ageMs: 6000,
-  aheadMs: 500,
-};
-
-class World {
-  readonly groups: SimulatedGroups;
-  #others = 0;
-
-  constructor(engine: 'omnipaxos' | 'paxos' = 'omnipaxos', earlierStateVersion?: number) {
-    this.groups = new SimulatedGroups(engine, seed, earlierStateVersion, {
-      keptRequestLimits: limits,
-      electionTimeoutMs: 500,
-    });
-  }
-
-  /** A name for a call that begins now. */
-  name(id: string) {
-    return requestName(id, Math.floor(epochMs + this.groups.control.simulation.time.nowMs));
-  }
-
-  /** Returns "ok" or the reason of the refusal. */
-  async append(key: string, requestId: string, cluster = this.groups.root): Promise<string> {
-    const { control } = this.groups;
-    const process = control.simulation.newProcess(`client-${(this.#others += 1)}`);
-    const transport = new ApiTransport({
-      ...cluster.clientEnds(process.name, process, this.#others)[0]!,
-      withStart: undefined,
-    });
-    const call = transport.unary(keyValues.append)(
-      { key, value: 'x', session: undefined },
-      { timeoutMs: 20_000, requestId },
-    );
-    const outcome = await control.run(
-      call.then(
-        () => 'ok',
-        (error: unknown) => toCallError(error).reason,
-      ),
-    );
-    if (outcome !== 'NOT_PROPOSED') return outcome;
-    await control.pass(100);
-    return this.append(key, requestId, cluster);
-  }
-
-  async fill(key: string, count: number) {
-    for (let index = 0; index < count; index += 1)
-      expect(await this.append(key, this.name(`other-${this.#others}`))).to.equal('ok');
-  }
-
-  async valueOf(key: string, cluster = this.groups.root) {
-    return (await this.groups.call(cluster, keyValues.get, { key })).value;
-  }
-
-  async join(): Promise<VotingCluster> {
-    const { groups } = this;
-    const [root, two] = [groups.root, await groups.add('two')];
-    await groups.call(root, shards.allow, { prefix: Buffer.from('t/'), depth: 1 });
-    await groups.call(root, shards.balance, { isOn: false });
-    await groups.call(root, shards.join, { peerAddresses: [two.machines[0]!.host] });
-    return two;
-  }
-
-  async moveTo(group: number) {
-    const { groups } = this;
-    await groups.call(groups.root, shards.move, {
-      prefix: Buffer.from('t/a/'),
-      action: { $case: 'group', value: group },
-    });
-    await groups.control.until(() => mapOf(groups.latest(groups.root).group.sharding).moves.length === 0);
-  }
-
-  async upgrade(cluster: VotingCluster) {
-    const { groups } = this;
-    for (const machine of cluster.machines) {
-      machine.endProcess('kill');
-      cluster.upgrade(machine);
-      cluster.boot(machine);
-      await groups.control.until(() => cluster.isUp);
-    }
-    await groups.control.until(() =>
-      groups.replicasOf(cluster).every(({ group }) => group.options.state.version.number > 17),
-    );
-  }
-}
+import { limits, World } from './request-world.js';
 
 describe('a late attempt', () => {
   for (const engine of ['omnipaxos', 'paxos'] as const)
@@ -124,6 +27,18 @@ describe('a late attempt', () => {
       await groups.control.pass(200);
       expect(await world.append('k', 'refused')).to.equal('ok');
     });
+
+  it('with an id alone is recognized behind a flood of calls with a start', async () => {
+    const world = new World();
+    await world.groups.start(world.groups.root);
+    await world.append('k', 'alone');
+    let count = 0;
+    while (count < 100 && (await world.appendPatiently('other', world.name(`flood-${count}`))) === 'ok')
+      count += 1;
+    expect(count, 'the table is full').to.be.below(100);
+    expect(await world.append('k', 'alone')).to.equal('ok');
+    expect(await world.valueOf('k')).to.equal('x');
+  });
 
   it('does not run at the group to which its key has moved, whether its id was forgotten or not', async () => {
     const world = new World();

@@ -8,6 +8,7 @@ import { isKeepalive } from '../../src/replicated-log/snapshot-chunks.js';
 import { CallError } from '../../src/rpc/call-error.js';
 import { Cancellation } from '../../src/runtime/cancellation.js';
 import { ApiTransport } from '../../src/sim/clusters/api-transport.js';
+import type { RestoredRevision } from '../../src/sim/clusters/restore.js';
 import { VotingCluster } from '../../src/sim/clusters/voting-cluster.js';
 import type { VotingClusterOptions } from '../../src/sim/clusters/voting-options.js';
 import type { Machine } from '../../src/sim/core/machine.js';
@@ -48,9 +49,15 @@ export class SimulatedGroups {
   }
 
   async restore(name: string, backup: readonly Uint8Array[]): Promise<VotingCluster> {
-    const cluster = this.#create(name, 3);
-    cluster.restore(backup);
+    const cluster = this.beginRestore(name, backup);
     await this.control.until(() => cluster.isUp);
+    return cluster;
+  }
+
+  /** Does not simulate, so the caller can prepare the machines before their replicas run. */
+  beginRestore(name: string, backup: readonly Uint8Array[], revision?: RestoredRevision): VotingCluster {
+    const cluster = this.#create(name, 3);
+    cluster.restore(backup, revision);
     return cluster;
   }
 

@@ -31,6 +31,7 @@ const helloToWire = (hello: Hello): HelloMessage => ({
   maximumStateVersion: hello.maximumStateVersion,
   stateVersion: hello.stateVersion,
   upgrade: hello.upgrade,
+  unixTimeMs: hello.unixTimeMs,
   checkpoint: hello.checkpoint && { ...hello.checkpoint, digest: Buffer.from(hello.checkpoint.digest) },
   pins: hello.reportedPeers.map(({ replica, ...pin }) => ({ replicaId: replica, ...pin })),
   diskFull: hello.isDiskFull,
@@ -114,6 +115,7 @@ function helloFromWire(message: HelloMessage | undefined): Hello {
     maximumStateVersion: message.maximumStateVersion,
     stateVersion: message.stateVersion,
     ...(message.upgrade && { upgrade: message.upgrade }),
+    ...(message.unixTimeMs !== undefined && { unixTimeMs: message.unixTimeMs }),
     checkpoint: checkpointFromWire(message.checkpoint),
     reportedPeers: message.pins.map((pin) => ({
       replica: replicaId(pin.replicaId),

@@ -104,6 +104,8 @@ export interface Hello extends ClusterIdentity {
   /** Absent for the defaults. */
   readonly listing?: MemberListing | undefined;
   readonly handover?: HandoverRequest | undefined;
+  /** The sender's wall clock; see majority-clock.ts. Earlier releases send none. */
+  readonly unixTimeMs?: number | undefined;
 }
 
 export interface HelloLink {

@@ -9,6 +9,7 @@ interface Settings extends Pick<Hello, 'members' | 'sessionParameters' | 'propos
     | undefined;
   readonly initialStateVersion?: number;
   readonly holdStateVersion?: boolean;
+  readonly unixTimeMs?: () => number;
   readonly overrides?: { readonly maximumStateVersion?: number };
 }
 
@@ -62,4 +63,5 @@ export const ownHello = (
   reachedMembers: registry.reachedMembers,
   proposedLimits: settings.proposedLimits,
   listing: settings.listing,
+  unixTimeMs: settings.unixTimeMs && Math.max(0, Math.floor(settings.unixTimeMs())),
 });

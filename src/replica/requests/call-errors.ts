@@ -92,7 +92,15 @@ export const startInFuture = (aheadMs: number): CallError =>
   new CallError({
     code: 'FAILED_PRECONDITION',
     reason: 'START_IN_FUTURE',
-    message: `not executed: the start of the call is ${Math.round(aheadMs / 1000)} s ahead of the clock of this replica; check both clocks`,
+    message: `not executed: the start of the call is ${Math.round(aheadMs / 1000)} s ahead of the clocks of the replicas; check the clock of the client, and \`synod status\``,
+  });
+
+/** This lasts only for the first moments of a replica, so a request that waits for a leader also waits for it. */
+export const clocksUnknown = (): LogError =>
+  new LogError({
+    kind: 'not-leader',
+    hint: undefined,
+    detail: 'not executed: this replica has not heard from a majority yet',
   });
 
 export const responseLost = (): CallError =>

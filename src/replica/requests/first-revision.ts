@@ -12,7 +12,8 @@ import { isProvisional } from '../../state/administration.js';
 import { encodeCommand } from '../../state/parts/command.js';
 import type { KeyValueStateMachine } from '../../state/machine.js';
 import { clockProblem, revisionAt } from '../clock-revision.js';
-import { outsideCluster } from './call-errors.js';
+import type { MajorityClock } from '../majority-clock.js';
+import { clocksUnknown, outsideCluster } from './call-errors.js';
 
 const retryMs = 20;
 
@@ -20,11 +21,8 @@ export class FirstRevision {
   constructor(
     private readonly state: Pick<KeyValueStateMachine, 'administration'>,
     private readonly log: Pick<ReplicatedLog<unknown>, 'propose'>,
-    private readonly settings: {
-      readonly clock: Clock;
-      readonly logger: Logger;
-      readonly unixTimeMs?: () => number;
-    },
+    private readonly majorityClock: Pick<MajorityClock, 'agreedMs' | 'trouble'>,
+    private readonly settings: { readonly clock: Clock; readonly logger: Logger },
   ) {}
 
   get isPending(): boolean {
@@ -33,12 +31,15 @@ export class FirstRevision {
 
   /** Why this replica cannot propose the revision that is pending; empty if it can, or if none is. */
   get trouble(): string {
-    return this.isPending ? (this.#problemAt(this.#timeMs) ?? '') : '';
+    if (!this.isPending) return '';
+    const timeMs = this.majorityClock.agreedMs();
+    return timeMs === undefined ? this.majorityClock.trouble : (this.#problemAt(timeMs) ?? '');
   }
 
   /** Resolves when the revision is agreed. Only the first of several proposals has an effect. @throws CallError, LogError */
   async propose(signal: CancelSignal): Promise<void> {
-    const timeMs = this.#timeMs;
+    const timeMs = this.majorityClock.agreedMs();
+    if (timeMs === undefined) throw this.trouble === '' ? clocksUnknown() : outsideCluster(this.trouble);
     const problem = this.#problemAt(timeMs);
     if (problem !== undefined) throw outsideCluster(problem);
     await this.log.propose({
@@ -50,17 +51,15 @@ export class FirstRevision {
   /** Proposes until the revision is agreed, so that the cluster becomes ready without a request. */
   async run(canPropose: () => boolean, closing: CancelSignal): Promise<void> {
     const { clock, logger } = this.settings;
-    const { trouble } = this;
-    if (trouble !== '') logger.error('clock-refused', trouble);
+    let hasLogged = false;
     while (!closing.aborted && this.isPending) {
+      const { trouble } = this;
+      if (trouble !== '' && !hasLogged) logger.error('clock-refused', trouble);
+      hasLogged ||= trouble !== '';
       // Only a leader proposes in some engines.
       if (canPropose()) await this.propose(closing).catch(() => undefined);
       await clock.sleep(retryMs, closing);
     }
-  }
-
-  get #timeMs(): number {
-    return this.settings.unixTimeMs?.() ?? 0;
   }
 
   #problemAt(timeMs: number): string | undefined {

@@ -29,6 +29,9 @@ export function saveBackup(
 
 type Directory = Pick<DirectoryOptions, 'expected' | 'newClusterId' | 'segmentBytes'>;
 
+/** The monitors of random runs must know the first revision beforehand. */
+export type RestoredRevision = 'fixed' | 'from-clock';
+
 /** The machines of a new cluster before their first start. */
 export interface RestoredBackup {
   /** One Put for each entry of the backup. */
@@ -44,6 +47,7 @@ export async function restoreBackup(
   backup: readonly Uint8Array[],
   options: KeyValueStateOptions,
   directories: readonly Directory[],
+  revision: RestoredRevision,
 ): Promise<RestoredBackup> {
   const state = new KeyValueStateMachine(options);
   const builder = state.builder();
@@ -54,6 +58,7 @@ export async function restoreBackup(
   const revisionBump = random.below(2) === 0 ? 0 : defaultRevisionBump;
   if (revisionBump > 0) simulation.counters.add('restores that bump the revision');
   state.beginCluster(revisionBump);
+  if (revision === 'from-clock') state.markProvisional();
   // A bumped cluster also skips slots, and soon passes a multiple of 2^32.
   const { view, through = 0 } = state.snapshot();
   const firstSlot =

@@ -23,7 +23,7 @@ import { clerkConnection } from './client-connection.js';
 import type { Operator, SimulatedCluster } from './cluster.js';
 import { EarlierWrites } from './earlier-writes.js';
 import { MemberChanges } from './member-changes.js';
-import { restoreBackup, saveBackup, type RestoredBackup } from './restore.js';
+import { restoreBackup, saveBackup, type RestoredBackup, type RestoredRevision } from './restore.js';
 import { epochMs } from '../monitors/trail-times.js';
 import { startsOfCalls } from '../timed-calls.js';
 import { transportFrom } from './peer-transport.js';
@@ -218,7 +218,7 @@ export class VotingCluster implements SimulatedCluster, Operator {
       saveBackup(running, onSaved);
   }
 
-  restore(backup: readonly Uint8Array[]): void {
+  restore(backup: readonly Uint8Array[], revision: RestoredRevision = 'fixed'): void {
     this.#restoredPeriod = this.#period;
     for (const machine of this.machines) this.upgrade(machine);
     const directories = this.#hosts.map(({ machine }, index) =>
@@ -230,7 +230,7 @@ export class VotingCluster implements SimulatedCluster, Operator {
       changeDistanceSlots: this.#options.changeDistanceSlots ?? shortDistanceSlots,
       members: this.#members,
     };
-    void restoreBackup(this.#simulation, backup, stateOptions, directories).then((restored) =>
+    void restoreBackup(this.#simulation, backup, stateOptions, directories, revision).then((restored) =>
       this.#replaceCluster(restored),
     );
   }
@@ -419,7 +419,9 @@ export class VotingCluster implements SimulatedCluster, Operator {
       roundTimeoutMs,
       electionTimeoutMs: this.#options.electionTimeoutMs ?? electionTimeoutMs,
       clock: process.clock,
-      unixTimeMs: () => trails?.times.unixTimeMsOn(host.machine) ?? epochMs + this.#simulation.time.nowMs,
+      unixTimeMs: () =>
+        host.machine.wallClockErrorMs +
+        (trails?.times.unixTimeMsOn(host.machine) ?? epochMs + this.#simulation.time.nowMs),
       random,
       logger: recordingLogger(recording, host.machine.host, logger),
       onFailure: (error) => this.#onServerStopped(host, process, error),

@@ -28,6 +28,8 @@ export class Machine {
   readonly host: string;
   /** Why this machine is never started again; undefined while it may be. */
   retiredReason: string | undefined;
+  /** How far the wall clock is ahead of the true time. */
+  wallClockErrorMs = 0;
   /** Faults that entitle a server to stop or to refuse to start. */
   readonly injectedFaults = new Set<'damaged' | 'lost-directory' | 'wiped' | 'sync-error' | 'full'>();
   /** Called when a sync begins, with its duration; returns the duration to use. */

@@ -9,7 +9,7 @@ type Answer = Awaited<ReturnType<Trail['findRevision']>>;
 
 /** The Unix time at which a run begins. */
 export const epochMs = 1_893_456_000_000;
-const errorsMs = [0, 0, -60_000, -5000, 60_000, 365 * 24 * 3_600_000] as const;
+const errorsMs = [0, 0, -60_000, -5000, 5000, 60_000, 365 * 24 * 3_600_000] as const;
 const timeCount = 12;
 
 /** Gives one machine of a group a wrong clock for a while, and checks the revisions that the trails find for times (R32). */

@@ -25,6 +25,8 @@ interface Block extends RequestBlock {
 
 /** An owner can take three times as much as is still free. The largest share therefore stops growing first, and leaves room for the others. */
 const shareOfFree = 3;
+/** Calls that state their start can take more, so that the ids without one, which must stay longer, cannot shut them out. */
+const timedShareOfFree = 7;
 
 /** Bounds the time for one command. */
 const blocksPerCommand = 64;
@@ -96,9 +98,23 @@ export class KeptRequests {
     }
   }
 
-  /** Whether the owner may add a record. Calls that have stated their start make room, because no attempt of them can run again. */
-  makeRoom(owner: Owner, { bytes }: KeptRequestLimits): boolean {
-    for (let count = 0; (this.#shares.get(owner) ?? 0) >= shareOfFree * (bytes - this.#bytes); count += 1) {
+  /** The last sequence of the oldest blocks whose calls have all stated their start, as far as one command can forget them. */
+  get timedThrough(): number {
+    let count = 0;
+    while (count < blocksPerCommand && this.#full[count]?.isTimed === true) count += 1;
+    return (this.#full[count] ?? this.#open).first - 1;
+  }
+
+  /** Whether the owner may add a record. */
+  hasRoom(owner: Owner, isTimed: boolean, { bytes }: KeptRequestLimits): boolean {
+    return (
+      (this.#shares.get(owner) ?? 0) < (isTimed ? timedShareOfFree : shareOfFree) * (bytes - this.#bytes)
+    );
+  }
+
+  /** As `hasRoom`, in state version 18: it forgets calls that have stated their start, however recent that is. */
+  makeRoom(owner: Owner, limits: KeptRequestLimits): boolean {
+    for (let count = 0; !this.hasRoom(owner, false, limits); count += 1) {
       if (count === blocksPerCommand || this.#full[0]?.isTimed !== true) return false;
       this.#forgetOldest();
     }

@@ -116,4 +116,6 @@ export const rulesOf = (number: number) => ({
   keepsRequests: number >= 18,
   /** A command can discard the oldest history before it fills the quota, also after a client has compacted. */
   trimsBeforeQuota: number >= 19,
+  /** No write displaces request ids, because only a replica knows whether their starts have passed; see request-ages.ts. */
+  forgetsByCommand: number >= 19,
 });

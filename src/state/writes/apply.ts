@@ -85,7 +85,7 @@ export function* applyWrite(context: SlotContext, write: Write, isPostponed: boo
   if (requestId !== undefined) result ??= state.requests.recorded(requestId, identity);
   const isNew = result === undefined && requestId !== undefined;
   if (isNew && isExpired(state, startMs)) return requestExpired;
-  const isRecordable = isNew && hasRoomForId(state, write.issuer);
+  const isRecordable = isNew && hasRoomForId(state, write.issuer, startMs !== undefined);
   // A later copy of a write with a session could run after this refusal. The session protects it instead.
   if (isNew && !isRecordable && session === undefined) return requestsFull;
 
@@ -194,8 +194,17 @@ const requestsFull: Result = {
 const isExpired = ({ requests }: State, startMs: number | undefined): boolean =>
   startMs !== undefined && requests.kept.mayHaveForgotten(startMs);
 
-const hasRoomForId = ({ version, requests, options }: State, { owner = noOwner }: Issuer): boolean =>
-  !version.keepsRequests || requests.kept.makeRoom(owner, keptRequestLimitsOf(options));
+function hasRoomForId(
+  { version, requests, options }: State,
+  { owner = noOwner }: Issuer,
+  isTimed: boolean,
+): boolean {
+  if (!version.keepsRequests) return true;
+  const limits = keptRequestLimitsOf(options);
+  return version.forgetsByCommand
+    ? requests.kept.hasRoom(owner, isTimed, limits)
+    : requests.kept.makeRoom(owner, limits);
+}
 
 function recordRequest(
   state: State,

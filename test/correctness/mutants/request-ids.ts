@@ -14,6 +14,9 @@ const never = 'R8: a call that states its start never runs again';
 const minute = 'R8: a request id is remembered for a minute';
 const simulated = breaking(never);
 const directed = breaking(never, 'sim/late-attempts');
+const correctStart =
+  'R8: no flood and no minority of the clocks gets a new call with a correct start refused';
+const wrongClocks = breaking(correctStart, 'sim/wrong-clocks');
 const kept = 'state/sessions/kept-requests';
 const ages = 'replica/requests/request-ages';
 
@@ -58,4 +61,15 @@ export const requestIdMutants: readonly Mutant[] = [
     'this.#full[0]?.isTimed !== true',
     'false',
   ),
+  breaking(correctStart)('write-displaces-ids', 'state/writes/apply', 'version.forgetsByCommand', 'false'),
+  wrongClocks('flood-displaces-recent-ids', ages, '>= 2 * limits.aheadMs)', '>= 0)'),
+  wrongClocks('ids-alone-take-all-room', kept, 'isTimed ? timedShareOfFree : shareOfFree', 'shareOfFree'),
+  breaking(correctStart)('fastest-clock-admits', 'replica/majority-clock', '.at(-majority)', '.at(-1)'),
+  wrongClocks(
+    'disputed-time-dates-a-loss',
+    'replica/majority-clock',
+    'span !== undefined && this.#isAgreed(span)',
+    'span',
+  ),
+  breaking(minute, 'sim/late-attempts')('flood-displaces-id-alone', ages, 'kept.timedThrough', 'Infinity'),
 ];

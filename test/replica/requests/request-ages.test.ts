@@ -24,7 +24,10 @@ describe('RequestAges', () => {
       log: { propose: ({ command }) => Promise.resolve(state.apply((state.applied ?? -1) + 1, [command])) },
       limits: keptRequestLimits,
       clock: { ...realClock, now: () => elapsedMs },
-      unixTimeMs: () => beginMs + elapsedMs,
+      majorityClock: {
+        now: () => ({ earliestMs: beginMs + elapsedMs, latestMs: beginMs + elapsedMs }),
+        agreedMs: () => beginMs + elapsedMs,
+      },
       canPropose: () => true,
       closing: new Cancellation(),
     });

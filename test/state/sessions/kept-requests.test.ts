@@ -150,6 +150,17 @@ describe('the request ids from state version 18 on', () => {
     expect(store.append('flood-199', undefined, 7)).to.equal('ran');
   });
 
+  it('are not displaced by a write from state version 19 on, and leave room for calls with a start', () => {
+    const store = new Store(tiny, 19);
+    const [alone, timed] = [undefined, now].map((startMs) =>
+      times(100, (index) => store.append(`${startMs}-${index}`, startMs)),
+    );
+    expect([alone![0], alone!.at(-1)]).to.deep.equal(['ran', 'requests-full']);
+    expect([timed![0], timed!.at(-1)]).to.deep.equal(['ran', 'requests-full']);
+    expect(store.kept.forgotten).to.deep.equal([]);
+    expect(store.kept.timedThrough).to.equal(0);
+  });
+
   it('keep the least count however old they are', () => {
     const store = new Store({ ...tiny, leastCount: 20 });
     times(40, (index) => store.append(`id-${index}`));

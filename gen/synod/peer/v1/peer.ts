@@ -214,7 +214,11 @@ export interface Hello {
    * Absent if the sender supports no later state version than the active one, and in
    * version 0.7.0.
    */
-  upgrade?: UpgradeWait | undefined;
+  upgrade?:
+    | UpgradeWait
+    | undefined;
+  /** Wall clock of the sender. Absent in version 0.8.0 and earlier. */
+  unixTimeMs?: number | undefined;
 }
 
 /** UpgradeWait is the wait of one replica before the state version is raised. */
@@ -1108,6 +1112,7 @@ function createBaseHello(): Hello {
     diskHanging: false,
     diverged: undefined,
     upgrade: undefined,
+    unixTimeMs: undefined,
   };
 }
 
@@ -1203,6 +1208,9 @@ export const Hello: MessageFns<Hello> = {
     }
     if (message.upgrade !== undefined) {
       UpgradeWait.encode(message.upgrade, writer.uint32(234).fork()).join();
+    }
+    if (message.unixTimeMs !== undefined) {
+      writer.uint32(240).uint64(message.unixTimeMs);
     }
     return writer;
   },
@@ -1460,6 +1468,14 @@ export const Hello: MessageFns<Hello> = {
             }
 
             message.upgrade = UpgradeWait.decode(reader, reader.uint32());
+            continue;
+          }
+          case 30: {
+            if (tag !== 240) {
+              break;
+            }
+
+            message.unixTimeMs = longToNumber(reader.uint64());
             continue;
           }
         }
