@@ -50,6 +50,8 @@ export class TrailTimes {
 
   /** Must be called after the last change. */
   async ask(machine: Machine, trail: Trail, presentRevision: number): Promise<void> {
+    // The API answers only after a read barrier, which a member that has just joined has not passed.
+    if (presentRevision < Math.max(...this.#visibleMs.keys())) return;
     if (this.#answers.size === 0)
       for (const timeMs of this.#drawTimes()) this.#answers.set(timeMs, new Map());
     for (const [timeMs, answers] of this.#answers)
