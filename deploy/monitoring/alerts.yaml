@@ -126,7 +126,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.instance }} has used most of its quota, above which writes are rejected.'
-          description: Delete keys and compact, or raise --quota-backend-bytes on all members.
+          description: synod du shows what takes the space. Delete keys, or raise --quota-backend-bytes on all members. With --keep-history, a retention or synod etcd, the history counts too, and synod compact current discards it.
       - alert: SynodPrefixQuotaAlmostReached
         expr: max by (job, prefix, resource) (synod_prefix_quota_used / synod_prefix_quota_limit) > 0.9
         for: 1m

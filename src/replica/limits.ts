@@ -9,7 +9,13 @@ import {
 } from '../state/limits.js';
 import type { KeyValueStateMachine } from '../state/machine.js';
 import { untilCompacted } from '../state/mvcc/history.js';
-import { applyLimitsCommand, hasAlarm, usedBytes, type SetLimits } from '../state/quotas/quota.js';
+import {
+  applyLimitsCommand,
+  hasAlarm,
+  usedBytes,
+  type ClusterLimits,
+  type SetLimits,
+} from '../state/quotas/quota.js';
 import { sizeText } from '../state/shards/room.js';
 import { allKeys, quotedKey } from '../state/mvcc/spans.js';
 import { addSpace, firstCursor, spaceSums, type SpaceCursor } from '../state/usage/space.js';
@@ -53,15 +59,16 @@ export function limitsFor(proposals: readonly LimitsProposal[]): SetLimits {
   return { ...common, quotaBytes, isDefault: false };
 }
 
+const isHistoryKept = (proposals: readonly LimitsProposal[]): boolean =>
+  proposals.some(({ keepsHistory }) => keepsHistory);
+
 /** As `limitsFor`, but a default quota fits the disks of the members that have one. */
 export function largeLimitsFor(
   proposals: readonly LimitsProposal[],
   now: { readonly usedBytes: number; readonly quotaBytes: number },
 ): SetLimits {
   const inMemory = limitsFor(proposals);
-  const historyBytes = proposals.some(({ keepsHistory }) => keepsHistory)
-    ? untilCompacted
-    : inMemory.historyBytes;
+  const historyBytes = isHistoryKept(proposals) ? untilCompacted : inMemory.historyBytes;
   if (!inMemory.isDefault) return { ...inMemory, historyBytes };
   const fitting = Math.min(
     defaultQuotaLimitBytes,
@@ -97,6 +104,22 @@ export const requestLimitsOf = (
   own: LimitsProposal | undefined,
 ): RequestLimits => (isUnset(state) ? own : state.limits)?.requests ?? defaultRequestLimits;
 
+/** One member is enough to keep the history, so that need not wait for an absent one. The other limits stay as they are. */
+function commandToKeepHistory(
+  limits: ClusterLimits,
+  present: readonly LimitsProposal[],
+): SetLimits | undefined {
+  if (limits.historyBytes === untilCompacted || !isHistoryKept(present)) return undefined;
+  const { quotaBytes, requests, origin } = limits;
+  return {
+    kind: 'set-limits',
+    quotaBytes,
+    requests,
+    isDefault: origin !== 'operator',
+    historyBytes: untilCompacted,
+  };
+}
+
 /** The command that brings the state in line with the Hellos; undefined if there is nothing to do. */
 function dueCommand(options: LimitsOptions, own: LimitsProposal): SetLimits | undefined {
   const { state, registry, helloProtocol, settings } = options;
@@ -107,7 +130,8 @@ function dueCommand(options: LimitsOptions, own: LimitsProposal): SetLimits | un
     .filter((peer) => active.includes(peer))
     .flatMap((peer) => helloProtocol.lastHello(peer)?.proposedLimits ?? []);
   // An absent member can be the smallest, or the one with the flag. Only the first limits do not wait for it.
-  if (others.length < registry.peers.length && !isUnset(state)) return undefined;
+  if (others.length < registry.peers.length && !isUnset(state))
+    return commandToKeepHistory(limits, [own, ...others]);
   const now = { usedBytes: usedBytes(state.versions), quotaBytes: limits.quotaBytes };
   const command = largeLimitsFor([own, ...others], now);
   const next = applyLimitsCommand(limits, command, now.usedBytes);
@@ -162,8 +186,8 @@ function warn(options: LimitsOptions): boolean {
   const { logger } = options.settings;
   const fields = { usedBytes: usedBytes(versions), quotaBytes: limits.quotaBytes };
   if (hasAlarm(limits)) {
-    const message =
-      'alarm NOSPACE: writes are rejected; delete keys, compact, raise --quota-backend-bytes or disarm the alarm';
+    const remedy = versions.historyQuotaBytes > 0 ? 'delete keys, compact' : 'delete keys';
+    const message = `alarm NOSPACE: writes are rejected; ${remedy}, raise --quota-backend-bytes or disarm the alarm`;
     void largestPrefixes(options).then((largest) =>
       logger.warn('no-space-alarm', message, { ...fields, ...largest }),
     );

@@ -112,7 +112,7 @@ interface ReplicaProcessOptions extends NodeOptions, LoginOptions {
    * quota that fits the disk of the smallest member.
    */
   readonly quotaBytes?: number;
-  /** Only compactions drop history, as in etcd. One member is enough, and it cannot be undone. Default: from the first compaction on. */
+  /** Only compactions drop history, as in etcd. One member is enough. By default, the oldest history is also dropped for space. */
   readonly keepHistory?: boolean;
   /** A larger store moves from memory to a state file. Default 32 MiB, or a sixteenth of a smaller heap. */
   readonly stateMemoryBytes?: number;

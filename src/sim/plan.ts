@@ -231,7 +231,7 @@ function drawStoreClients(engine: AnyEngineName, seed: number): Pick<Plan, 'stor
 function drawLimits(engine: AnyEngineName, seed: number, hasLongKeys: boolean): LimitsProposal | undefined {
   if (engine === 'primary-backup' || deriveSeed(seed, 'has quota') % 10 !== 0) return undefined;
   const quotaBytes = (hasLongKeys ? 4000 : 2000) + (deriveSeed(seed, 'quota') % 1500);
-  return { heapBytes: 2 ** 30, quotaBytes };
+  return { heapBytes: 2 ** 30, quotaBytes, keepsHistory: deriveSeed(seed, 'keeps history') % 4 === 0 };
 }
 
 /** Conditions while no fault is active. */

@@ -27,7 +27,7 @@ import type { VersionedStore } from './mvcc/store.js';
 import { valueLengthOf, type GetOperation, type Result } from './operation.js';
 import { ruleOf } from './parts/all.js';
 import { readText } from './parts/keys.js';
-import { clearAlarm } from './parts/limits.js';
+import { clearAlarm, trimHistory } from './parts/limits.js';
 import type { SlotContext } from './parts/part.js';
 import { followQuotas } from './parts/quotas.js';
 import { setVersion } from './parts/version.js';
@@ -105,6 +105,11 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
   /** A short history does not count, because it is cheap to copy. */
   get historyBytes(): number {
     return this.hasShortHistory ? 0 : this.versions.historyBytes;
+  }
+
+  /** The size above which the oldest history is dropped now. */
+  get historyLimitBytes(): number {
+    return this.#state.historyLimitBytes;
   }
 
   get sessions(): Sessions {
@@ -239,6 +244,7 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
       const result = 'kind' in work ? work : yield* work;
       results.push(result);
       if (metered !== undefined) restBytes -= metered.changedBytes - changedBytes + valueLengthOf(result);
+      trimHistory(state);
       if (bytesWhileFull > 0) clearAlarm(state, bytesWhileFull);
       slotObserver?.onCommand(entry, result, context.hasRun);
     }

@@ -12,6 +12,7 @@ import {
   usedHistoryLimitOf,
   type KeyValueStateOptions,
 } from './machine-options.js';
+import { whileQuotaAllows } from './mvcc/history.js';
 import { lastRevision } from './mvcc/lanes.js';
 import { emptyStore } from './mvcc/store.js';
 import type { Admission } from './mvcc/transaction.js';
@@ -58,6 +59,14 @@ export class State {
   /** Whether no command has lengthened the history yet; see `usedHistoryLimitBytes`. */
   get hasShortHistory(): boolean {
     return this.store.versions.limits.historyBytes < this.usedHistoryLimitBytes;
+  }
+
+  /** The size above which the oldest history is dropped now. A compaction never leaves less room than a new store has. */
+  get historyLimitBytes(): number {
+    const { versions } = this.store;
+    if (versions.limits.historyBytes !== whileQuotaAllows) return versions.limits.historyBytes;
+    const freeBytes = (this.limits?.quotaBytes ?? 0) - usedBytes(versions);
+    return Math.max(this.usedHistoryLimitBytes, freeBytes);
   }
 
   /** Raises the alarm if the quota is the cause of a refusal. */

@@ -1,9 +1,11 @@
 import { expect } from 'chai';
+import { KVService } from '../../gen/etcdserverpb/rpc.js';
 import { ClerkError } from '../../src/client/errors.js';
 import { limitsFor } from '../../src/replica/limits.js';
 import type { LimitsProposal } from '../../src/replica/membership/handshake.js';
 import { latestRelease } from '../../src/sim/clusters/software.js';
 import { rejection } from '../support/rejection.js';
+import { simulatedCalls } from '../support/simulated-calls.js';
 import { SimulatedCluster } from '../support/simulated-cluster.js';
 
 const mebibyte = 2 ** 20;
@@ -66,5 +68,42 @@ describe('the limits of a cluster', () => {
     await cluster.until(
       () => cluster.cluster.replicaOn(cluster.machine(1))?.space.limits.quotaBytes === 1000,
     );
+  });
+});
+
+describe('a cluster that a client has compacted', () => {
+  const limits = member(1024, 40_000);
+
+  async function compactedCluster() {
+    const cluster = await SimulatedCluster.start({ engine: 'omnipaxos', proposedLimits: limits });
+    const clerk = cluster.clerk();
+    const load = async () => {
+      for (let count = 0; count < 40; count += 1) await clerk.put('k', 'x'.repeat(2000));
+    };
+    await cluster.run(clerk.put('k', 'x'));
+    await cluster.run(simulatedCalls(cluster)(1)(KVService.compact, { revision: 2n, physical: false }));
+    return { cluster, load };
+  }
+
+  it('discards the oldest history in place of raising the alarm', async () => {
+    const { cluster, load } = await compactedCluster();
+    await cluster.run(load());
+    await cluster.until(() => cluster.isConverged);
+    for (const id of cluster.ids)
+      expect(cluster.replica(id).versions.historyBytes).to.be.within(30_000, 40_000);
+  });
+
+  it('keeps its history once one member asks for that, although another is absent', async () => {
+    const { cluster, load } = await compactedCluster();
+    cluster.crash(3, 'kill');
+    cluster.crash(2, 'kill');
+    const proposedLimits = { ...limits, quotaBytes: 80_000, keepsHistory: true };
+    cluster.cluster.software.install(cluster.machine(2), { ...latestRelease, proposedLimits });
+    cluster.boot(2);
+    await cluster.pass(10_000);
+    const error = await rejection(cluster.run(load()), ClerkError);
+    expect(error.reason).to.equal('QUOTA_EXCEEDED');
+    expect(cluster.replica(1).versions.compactRevision).to.equal(2);
+    expect(cluster.replica(1).space.limits.quotaBytes).to.equal(40_000);
   });
 });

@@ -7,7 +7,8 @@ import { KeyValueStateMachine } from '../../src/state/machine.js';
 import type { TransactionOperation } from '../../src/state/mvcc/transaction.js';
 import { clientId, type Command, type SessionOperation } from '../../src/state/operation.js';
 
-export const emptyState = () => new KeyValueStateMachine({ sessionParameters: defaultSessionParameters });
+export const emptyState = (initialStateVersion?: number) =>
+  new KeyValueStateMachine({ sessionParameters: defaultSessionParameters, initialStateVersion });
 
 export const putting = (key: string, value = '', lease?: string): TransactionOperation => ({
   kind: 'put',
@@ -32,10 +33,11 @@ export const transaction = (...success: TransactionOperation[]): SessionOperatio
 
 /** A state with one session, to which a test applies one command after the other. */
 export class DrivenState {
-  state = emptyState();
+  state: KeyValueStateMachine;
   #sequence = 0;
 
-  constructor() {
+  constructor(stateVersion?: number) {
+    this.state = emptyState(stateVersion);
     this.apply({ kind: 'open-session', idOffset: 0 });
   }
 

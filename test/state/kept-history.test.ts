@@ -6,18 +6,20 @@ import { DrivenState, putting, transaction } from './driven-state.js';
 
 const value = 'v'.repeat(50_000);
 
-function limitedTo(quotaBytes: number, historyBytes = 200_000) {
-  const driven = new DrivenState();
-  driven.apply({ kind: 'set-limits', quotaBytes, historyBytes, isDefault: false });
+function limitedTo(quotaBytes: number, historyBytes = 200_000, stateVersion?: number) {
+  const driven = new DrivenState(stateVersion);
+  const setLimit = (bytes: number) =>
+    driven.apply({ kind: 'set-limits', quotaBytes, historyBytes: bytes, isDefault: false });
+  setLimit(historyBytes);
   const update = () =>
     Array.from({ length: 30 }, () => driven.run(transaction(putting('key', value)))).at(-1);
   const compact = () => driven.run({ kind: 'compact', revision: driven.state.versions.revision });
-  return { driven, update, compact };
+  return { driven, update, compact, setLimit };
 }
 
 describe('the history', () => {
-  it('has a limit until the first compaction, and none afterwards', () => {
-    const { driven, update, compact } = limitedTo(0);
+  it('has a limit until the first compaction, and none afterwards, in state version 18', () => {
+    const { driven, update, compact } = limitedTo(0, 200_000, 18);
     update();
     expect(driven.state.versions.compactRevision).to.be.above(20);
     compact();
@@ -41,6 +43,81 @@ describe('the history', () => {
     driven.run(transaction({ kind: 'delete', range: { ...withPrefix(''), key: '0' } }));
     compact();
     expect(driven.state.limits.isFull).to.equal(false);
+  });
+});
+
+describe('the history of a compacted store', () => {
+  function compacted(...limits: Parameters<typeof limitedTo>) {
+    const limited = limitedTo(...limits);
+    limited.driven.run(transaction(putting('key', value)));
+    limited.compact();
+    return limited;
+  }
+
+  it('takes the rest of the quota, and raises no alarm', () => {
+    const { driven, update } = compacted(1e6);
+    update();
+    driven.reload();
+    update();
+    expect(driven.state.versions.revision).to.equal(62);
+    expect(driven.state.versions.historyBytes).to.be.within(800_000, 950_000);
+  });
+
+  it('stays whole while it fits into the quota', () => {
+    const { driven, update } = compacted(2e6);
+    update();
+    expect(driven.state.versions).to.include({ compactRevision: 2, revision: 32 });
+  });
+
+  it('yields to a burst in one slot, and to a write that needs most of the quota', () => {
+    const { driven } = compacted(1e6);
+    const puts = [
+      ...Array.from({ length: 50 }, () => putting('key', value)),
+      putting('large', value.repeat(18)),
+    ];
+    const commands = puts.map((put) => driven.issue(transaction(put)));
+    driven.state.apply(driven.state.applied! + 1, commands);
+    expect(driven.state.versions.revision).to.equal(53);
+    expect(driven.state.limits.isFull).to.equal(false);
+  });
+
+  it('keeps the limit of a new store when keys fill the quota, and without a quota', () => {
+    for (const quotaBytes of [110_000, 0]) {
+      const { driven, update } = compacted(quotaBytes, 400_000);
+      update();
+      expect(driven.state.versions.revision).to.equal(32);
+      expect(driven.state.versions.historyBytes).to.be.within(300_000, 400_000);
+    }
+  });
+
+  it('is kept for as long as a member asks for that', () => {
+    const { driven, update, setLimit } = compacted(1e6);
+    setLimit(untilCompacted);
+    expect(update()).to.include({ outcome: 'no-space' });
+    expect(driven.state.versions.compactRevision).to.equal(2);
+    setLimit(200_000);
+    expect(driven.state.limits.isFull).to.equal(false);
+    update();
+    expect(driven.state.limits.isFull).to.equal(false);
+  });
+
+  it('no longer keeps the alarm raised after the upgrade to state version 19', () => {
+    const { driven, update } = compacted(1e6, 200_000, 18);
+    expect(update()).to.include({ outcome: 'no-space' });
+    driven.apply({ kind: 'raise-version', stateVersion: 19 });
+    expect(driven.state.limits.isFull).to.equal(false);
+    expect(driven.state.versions.historyBytes).to.be.above(800_000);
+    update();
+    expect(driven.state.limits.isFull).to.equal(false);
+  });
+
+  it('stays after a restore until the flags of the new members are known', () => {
+    const { driven, setLimit } = compacted(1e6, untilCompacted);
+    driven.state.beginCluster();
+    driven.apply({ kind: 'open-session', idOffset: 0 });
+    expect(driven.state.historyLimitBytes).to.equal(untilCompacted);
+    setLimit(200_000);
+    expect(driven.state.historyLimitBytes).to.be.within(900_000, 1e6);
   });
 });
 

@@ -54,9 +54,10 @@ export class Mover {
     if (holding === undefined || !isLeaving(holding)) return;
     if (holding.phase === Phase.FROZEN) this.#frozenMs ??= nowMs;
     if (!local.isLeader) this.#progressMs = nowMs;
-    const { historyBytes, liveBytes, backend, limits } = local.options.state.versions;
+    const { versions, historyLimitBytes } = local.options.state;
+    const { historyBytes, liveBytes, backend } = versions;
     // A large range takes long to copy, and its history is on disk.
-    const usualBytes = Math.max(usedHistoryLimitBytes, limits.historyBytes, backend.table ? liveBytes : 0);
+    const usualBytes = Math.max(usedHistoryLimitBytes, historyLimitBytes, backend.table ? liveBytes : 0);
     const isStuck =
       nowMs - (this.#frozenMs ?? nowMs) >= frozenLimitMs || nowMs - this.#progressMs >= stalledLimitMs;
     const isUnwanted = partsIn(mapOf(local.sharding).shards, move).some(

@@ -1,5 +1,8 @@
 import type { Replica } from '../../replica/replica.js';
+import type { KeyValueStateMachine } from '../../state/machine.js';
+import { untilCompacted, whileQuotaAllows } from '../../state/mvcc/history.js';
 import { usedBytes } from '../../state/quotas/quota.js';
+import { isLeaving } from '../../state/shards/holdings.js';
 import type { Simulation } from '../core/simulation.js';
 import { monitorPrefixQuotas } from './prefix-quotas.js';
 
@@ -15,8 +18,30 @@ export class QuotaMonitor {
 
   /** Must be called with each replica when it starts. */
   follow(replica: Replica): void {
-    replica.stateChanged.add(() => this.#observe(replica));
-    monitorPrefixQuotas(replica.group.options.state, this.simulation);
+    const { state } = replica.group.options;
+    replica.stateChanged.add(() => {
+      this.#observe(replica);
+      this.#observeHistory(state);
+    });
+    monitorPrefixQuotas(state, this.simulation);
+  }
+
+  /** A history that a client has compacted, and that no member keeps, neither counts against the quota nor grows without a bound. */
+  #observeHistory(state: KeyValueStateMachine): void {
+    const { version, limits, versions, administration, historyLimitBytes } = state;
+    const isKept = limits.historyBytes === 0 || limits.historyBytes === untilCompacted;
+    if (!version.trimsBeforeQuota || isKept || versions.limits.historyBytes < whileQuotaAllows) return;
+    if (versions.historyQuotaBytes > 0) {
+      const message = `${versions.historyQuotaBytes} bytes of history count against the quota`;
+      this.simulation.reportViolation('history that nobody keeps raises no alarm', message);
+    }
+    // A move holds the history that it copies.
+    if (administration.sharding?.holdings.some(isLeaving) === true) return;
+    // The last chunk stays, whatever its size.
+    if (versions.historyBytes > historyLimitBytes && versions.view().borders().length > 1) {
+      const message = `the history has ${versions.historyBytes} bytes; its limit is ${historyLimitBytes}`;
+      this.simulation.reportViolation('history that nobody keeps is trimmed', message);
+    }
   }
 
   #observe({ space: { limits }, versions }: Replica): void {

@@ -16,6 +16,9 @@ export interface HistoryLimits {
 /** The value of `historyBytes` with which only a compaction drops history. */
 export const untilCompacted = Number.MAX_SAFE_INTEGER;
 
+/** The value of `historyBytes` with which the limit follows the free part of the quota; see `trimHistory` in parts/limits.ts. */
+export const whileQuotaAllows = untilCompacted - 1;
+
 /** Part of the state version. Only a revision that deletes or replaces many values takes a chunk above this size. */
 const largeChunkBytes = 4 * 2 ** 20;
 
@@ -96,9 +99,9 @@ export class History {
       this.currentLimits = { ...this.currentLimits, historyBytes };
   }
 
-  /** A lower limit takes effect with the next `dropAboveLimit`. `untilCompacted` is final, because clients rely on it. */
+  /** A lower limit takes effect with the next `dropAboveLimit`. A history that clients compact never gets a fixed limit again. */
   setLimit(historyBytes: number): void {
-    if (this.currentLimits.historyBytes === untilCompacted) return;
+    if (this.currentLimits.historyBytes >= whileQuotaAllows && historyBytes < whileQuotaAllows) return;
     this.currentLimits = { ...this.currentLimits, historyBytes };
   }
 
@@ -154,8 +157,7 @@ export class History {
   }
 
   /** Removes as many chunks as the limit requires, but never the last one. */
-  dropAboveLimit(): Chunk[] {
-    const limitBytes = this.currentLimits.historyBytes;
+  dropAboveLimit(limitBytes: number): Chunk[] {
     if (this.#bytes <= limitBytes) return noChunks;
     let count = 0;
     for (

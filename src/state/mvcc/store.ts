@@ -237,9 +237,7 @@ export class VersionedStore implements StoreCounters {
     if (changes === 0) return 0;
     this.#changes = 0;
     this.#revision = this.#nextRevision();
-    const dropped = this.#history.dropAboveLimit();
-    this.#release(dropped);
-    if (dropped.length > 0) this.#compactRevision = Math.max(this.#compactRevision, this.historyRevision);
+    this.trimHistory(this.limits.historyBytes);
     return changes;
   }
 
@@ -273,6 +271,13 @@ export class VersionedStore implements StoreCounters {
     this.#revision += revisions;
     this.#history.publish(new Chunk(this.#revision));
     this.compact(this.#revision);
+  }
+
+  /** Compacts the oldest history until the rest fits into a size. The last chunk stays, and so does what a move holds. */
+  trimHistory(limitBytes: number): void {
+    const dropped = this.#history.dropAboveLimit(limitBytes);
+    this.#release(dropped);
+    if (dropped.length > 0) this.#compactRevision = Math.max(this.#compactRevision, this.historyRevision);
   }
 
   /** Allows a longer history from now on. */

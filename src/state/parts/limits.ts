@@ -1,4 +1,5 @@
 import { requestLimitsProblem } from '../limits.js';
+import { untilCompacted, whileQuotaAllows } from '../mvcc/history.js';
 import type { Result } from '../operation.js';
 import { applyLimitsCommand, usedBytes, afterFreeing, type LimitsCommand } from '../quotas/quota.js';
 import type { State } from '../state.js';
@@ -35,6 +36,21 @@ export const limitsPart: Part<LimitsCommand['kind']> = {
     return kind?.$case === 'setAlarm' ? { kind: 'set-alarm', ...kind.value } : undefined;
   },
 };
+
+/**
+ * A client that compacts expects the history to stay until it does so again, but it may never do that. Unless a member keeps the history,
+ * it therefore gets only the part of the quota that keys and leases leave free, and cannot raise the alarm. This runs after each
+ * command, so no burst of writes can outrun it, and it reads the flags of the members only from the log (R14).
+ */
+export function trimHistory(state: State): void {
+  const store = state.store.versions;
+  if (!state.version.trimsBeforeQuota || store.limits.historyBytes < whileQuotaAllows) return;
+  // Until the first limits are set, as after a restore, it is not known whether a member keeps the history.
+  const chosenBytes = state.limits?.historyBytes ?? 0;
+  if (chosenBytes === 0 || chosenBytes === untilCompacted) return;
+  store.setHistoryLimit(whileQuotaAllows);
+  store.trimHistory(state.historyLimitBytes);
+}
 
 /** Clears the alarm of the quota if the last command has freed enough space. */
 export function clearAlarm(state: State, bytesBefore: number): void {

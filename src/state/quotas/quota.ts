@@ -64,7 +64,7 @@ interface StoreSize {
   readonly leases: { readonly size: number };
 }
 
-/** What counts against the quota. The history counts only if it has no limit of its own. */
+/** What counts against the quota. The history counts only if nothing but a compaction drops it. */
 export const usedBytes = (store: StoreSize): number =>
   store.liveBytes + store.historyQuotaBytes + entryBytes * (store.keyCount + store.leases.size);
 

@@ -1,4 +1,4 @@
-import type { Mutant } from './mutant.js';
+import type { Edit, Mutant } from './mutant.js';
 
 const simulated = (name: string, rule: string, file: string, find: string, replace: string): Mutant => ({
   name,
@@ -20,7 +20,48 @@ const tested = (...mutant: Parameters<typeof simulated>): Mutant => ({
 
 const report = 'this.sizeObserver?.onChange(change, superseded);';
 
+/** A setting in which every seed has a quota of the store. */
+const everyStoreHasQuota: Edit = {
+  file: 'sim/plan.js',
+  find: "deriveSeed(seed, 'has quota') % 10 !== 0",
+  replace: 'false',
+};
+
+const historyMutants: readonly Mutant[] = [
+  {
+    name: 'compacted-history-fills-the-quota',
+    rule: 'R14: history that no member keeps raises no alarm',
+    engine: 'omnipaxos',
+    setting: [everyStoreHasQuota],
+    edits: [{ file: 'state/machine.js', find: 'trimHistory(state);', replace: '' }],
+  },
+  {
+    name: 'compacted-history-without-a-bound',
+    rule: 'R14: history that no member keeps is trimmed',
+    engine: 'omnipaxos',
+    setting: [everyStoreHasQuota],
+    edits: [
+      { file: 'state/parts/limits.js', find: 'store.trimHistory(state.historyLimitBytes);', replace: '' },
+    ],
+  },
+  {
+    name: 'kept-history-trimmed',
+    rule: 'R14: only compactions drop the history that a member keeps',
+    engine: 'omnipaxos',
+    detectedBy: 'state/kept-history',
+    edits: [{ file: 'state/parts/limits.js', find: '|| chosenBytes === untilCompacted', replace: '' }],
+  },
+  {
+    name: 'kept-history-awaits-absent-member',
+    rule: 'R14: one member is enough to keep the history',
+    engine: 'omnipaxos',
+    detectedBy: 'replica/limits',
+    edits: [{ file: 'replica/limits.js', find: '!isHistoryKept(present)', replace: 'true' }],
+  },
+];
+
 export const quotaMutants: readonly Mutant[] = [
+  ...historyMutants,
   simulated(
     'deferred-deletion-keeps-quota',
     'a deferred deletion frees the quota',

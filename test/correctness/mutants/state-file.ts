@@ -217,13 +217,13 @@ export const stateFileMutants: readonly Mutant[] = [
   },
   {
     name: 'kept-history-limited-again',
-    rule: 'R14: after a compaction, only compactions drop history',
+    rule: 'R14: after a compaction, the history gets no fixed limit again',
     engine,
     detectedBy: 'state/kept-history',
     edits: [
       {
         file: 'state/mvcc/history.js',
-        find: 'if (this.currentLimits.historyBytes === untilCompacted) return;',
+        find: 'if (this.currentLimits.historyBytes >= whileQuotaAllows && historyBytes < whileQuotaAllows) return;',
         replace: '',
       },
     ],
