@@ -1,11 +1,14 @@
 /** Finds the latest state of a history in a backup directory: the end of its archive, or a backup that no archive continues. */
 
 import { historyAliasOf, historyIdOf } from '../../state/history-id.js';
+import type { SnapshotHeader } from '../../state/chunks/format.js';
+import { revisionOfQuotas } from '../../state/quotas/table.js';
 import type { SavedFile } from '../restore/reader.js';
 import { openSavedFile, savedOpening } from '../restore/saved-file.js';
 import type { Archive, Moment, Target } from './archive.js';
 import type { ArchivedHistory } from './histories.js';
 import type { NamedFile } from './names.js';
+import { usersVersionOf } from './users-at.js';
 
 interface LastMoment extends Moment {
   /** Finds this moment again, also in a copy of the archive that has grown. */
@@ -21,6 +24,16 @@ export interface LatestState {
 
 interface Backup extends NamedFile {
   readonly history: ArchivedHistory;
+}
+
+/** Rises with each change of the users or the quotas, which creates no revision. */
+export const settingsVersionOf = ({ auth, quotas }: SavedFile): number =>
+  usersVersionOf(auth) + revisionOfQuotas(quotas);
+
+/** The id of the history of a backup, and the aliases of its members. */
+function namesIn(header: SnapshotHeader): string[] {
+  const aliases = header.membership.replicas.flatMap(({ directory }) => directory ?? []).map(historyAliasOf);
+  return [historyIdOf(header), ...aliases].filter((name) => name !== '');
 }
 
 async function endOfArchive(archive: Archive): Promise<LastMoment | undefined> {
@@ -77,6 +90,19 @@ export class LatestStates {
     return { file: moment.file, timeMs: moment.timeMs, moment };
   }
 
+  /** Also recognizes a file that was renamed, or saved by hand. */
+  async historyOfFile(path: string): Promise<ArchivedHistory | undefined> {
+    const { header } = await savedOpening(path, this.archive.files);
+    return this.#known(path, header === undefined ? [] : namesIn(header));
+  }
+
+  #known(path: string, names: readonly string[]): ArchivedHistory | undefined {
+    return (
+      this.archive.historyOfBackup(path) ??
+      this.histories.find((each) => names.some((name) => each.id === name || each.names.has(name)))
+    );
+  }
+
   /** Those of each replica are in the order in which it saved them. */
   #backupsOf(history: ArchivedHistory): Backup[] {
     return this.#backups.filter((backup) => backup.history === history);
@@ -100,14 +126,9 @@ export class LatestStates {
       return;
     }
     const { header, administration } = opening;
-    const aliases = header.membership.replicas
-      .flatMap(({ directory }) => directory ?? [])
-      .map(historyAliasOf);
-    const names = [historyIdOf(header), ...aliases].filter((name) => name !== '');
+    const names = namesIn(header);
     const [id = historyAliasOf(backup.owner)] = names;
-    const known =
-      this.archive.historyOfBackup(backup.path) ??
-      this.histories.find((each) => each.id === id || names.some((name) => each.names.has(name)));
+    const known = this.#known(backup.path, [id, ...names]);
     const history = known ?? {
       id,
       parentId: administration.parentHistoryId ?? '',

@@ -42,6 +42,7 @@ export interface RestoreFlags extends ArchiveFlags {
   readonly group?: number;
   readonly newer?: readonly string[];
   readonly withoutUsersAndLeases?: boolean;
+  readonly ignoreArchive?: boolean;
 }
 
 export interface ArchivedRestore extends PlannedRestore {

@@ -94,6 +94,10 @@ export const snapshotDefinition = (): CommandGroup => ({
           'for a backup directory: a revision',
           parseRevision,
         ).conflicts(['at', 'newer']),
+        new Option(
+          '--ignore-archive',
+          'for a file: restore it although the archive beside it has later writes',
+        ).conflicts(['at', 'atRevision']),
         historyOption(),
         new Option('--users <end>', 'if the archive has a gap in the users: take those of this end').choices([
           'earlier',

@@ -22,6 +22,7 @@ import {
   type RestoreFlags,
 } from './archived.js';
 import { exists, fileFailure, printFields, withProgress, type ShowProgress } from './commands.js';
+import { refuseContinuedFile } from './continued-file.js';
 import { completionNotes, memberCommands } from './other-members.js';
 
 /** @throws CommandFailure */
@@ -50,10 +51,15 @@ export async function restoreCommand(
     memberCount: target?.peers.length ?? 1,
     ids: target?.directories.map(({ id }) => id) ?? [0],
   };
+  const readArchive = async (): Promise<ArchivedRestore | undefined> => {
+    const archived = await archivedRestore(file, flags, members, terminal);
+    if (archived === undefined && target !== undefined) await checkFile(file, flags);
+    return archived;
+  };
   // This only reads, so a signal need not wait for its end.
   const findMoment = (): Promise<ArchivedRestore | undefined> =>
     Promise.race([
-      archivedRestore(file, flags, members, terminal),
+      readArchive(),
       whenAborted(terminal.interrupted).then(() => Promise.reject(new Interruption())),
     ]);
   if (target === undefined) {
@@ -91,6 +97,16 @@ export async function restoreCommand(
   const advice = groupAdvice(groups, flags.group);
   if (advice !== undefined) terminal.note(advice);
   return exitCodes.done;
+}
+
+/** @throws CommandFailure */
+async function checkFile(file: string, { ignoreArchive, newer }: RestoreFlags): Promise<void> {
+  if (ignoreArchive) return;
+  const replaced = newer === undefined ? 'the file' : 'the file and --newer';
+  await refuseContinuedFile(file, {
+    latest: (directory, history) => `replace ${replaced} by ${directory} --at latest${history}`,
+    fileOnly: '--ignore-archive',
+  });
 }
 
 function groupAdvice(groups: readonly number[], group: number | undefined): string | undefined {

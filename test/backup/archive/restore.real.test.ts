@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { cpSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, readdirSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { AuthService, KVService } from '../../../gen/etcdserverpb/rpc.js';
 import { liveHistory } from '../../../src/cli/archive/live-history.js';
@@ -129,6 +129,40 @@ describe('an archive of revisions', () => {
         refused.exitCode,
         (await restore(directory.path, archive, '--at', nearest)).exitCode,
       ]).to.deep.equal([exitCodes.storage, 0]);
+    }));
+
+  it('refuses a backup that it continues, and names both choices', () =>
+    Groups.with({ groups: 1, optionsOf: () => archiving() }, async (groups) => {
+      const client = etcdAt(groups)(1);
+      await archivedThrough(archive, 1);
+      const file = join(archive, files('.db').at(-1)!);
+      expect((await restore(directory.path, file)).exitCode).to.equal(0);
+
+      // A change of the users creates no revision.
+      await callAt(groups.endpoints(1)[0]!)(AuthService.roleAdd, { name: 'later' });
+      await until('the role counts', hangLimitMs, async () => {
+        const { stderr } = await restore(directory.path, file);
+        return stderr.includes('later changes of users') || undefined;
+      });
+
+      await archivedThrough(archive, (await client.put(put('later', 'x'))).header!.revision);
+      const [link, renamed, alone] = ['link.db', 'backups/renamed.db', 'alone.db'].map((name) =>
+        join(directory.path, name),
+      ) as [string, string, string];
+      symlinkSync(file, link);
+      for (const copy of [renamed, alone]) cpSync(file, copy);
+      for (const path of [file, link, renamed]) {
+        const { exitCode, stderr } = await restore(directory.path, path);
+        expect(exitCode, stderr).to.equal(exitCodes.usage);
+        expect(stderr).to.include(`${archive} --at latest`).and.include('--ignore-archive');
+      }
+      expect((await restore(directory.path, archive, '--at', 'latest')).field('keys')).to.equal('1');
+      expect((await restore(directory.path, file, '--ignore-archive')).field('keys')).to.equal('0');
+      expect((await restore(directory.path, alone)).field('keys')).to.equal('0');
+
+      const whole = join(archive, 'whole.synod');
+      await runCommandLine(['snapshot', 'save', whole, '--endpoints', groups.endpoints(1)[0]!]);
+      expect((await restore(directory.path, whole)).field('keys')).to.equal('1');
     }));
 
   it('restores the latest moment, and names it for the other members and for a time after the end', () =>
