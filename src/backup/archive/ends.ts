@@ -13,7 +13,7 @@ import { backupPathOf, compareStamps, isOfCluster, type NamedFile } from './name
 import { readSegment, type Segment } from './segment.js';
 
 /** A running replica completes a record within this time. */
-const writeLimitMs = 1000;
+export const writeLimitMs = 1000;
 
 /** @param files those of each replica in the order in which it began them */
 const lastOfEachReplica = <File extends NamedFile>(files: readonly File[]): File[] => [

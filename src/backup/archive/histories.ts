@@ -21,6 +21,10 @@ export class SeveralHistories extends SnapshotError {
   }
 }
 
+/** @param name an id, or its start. An id that was printed before an upgrade can be an alias now. */
+export const isNamed = ({ id, names }: ArchivedHistory, name: string): boolean =>
+  id.startsWith(name) || names.has(name);
+
 function historyFrom(stretches: readonly Stretch[], names: ReadonlySet<string>): ArchivedHistory {
   const openings = stretches.flat().flatMap(({ opening }) => opening ?? []);
   const opening = openings.find(({ historyId }) => historyId) ?? openings[0];

@@ -1,6 +1,6 @@
 import { printable } from '../../runtime/printable.js';
 import type { Archive } from '../../backup/archive/archive.js';
-import type { ArchivedHistory } from '../../backup/archive/histories.js';
+import { isNamed, type ArchivedHistory } from '../../backup/archive/histories.js';
 import { wrongUsage, type CommandFailure } from '../errors.js';
 import { alignColumns } from '../layout.js';
 import { formatTime } from './time.js';
@@ -30,8 +30,7 @@ export interface Histories extends Pick<Archive, 'directory' | 'histories'> {
 
 /** @param name an id, or its start @throws CommandFailure */
 export function namedHistory({ directory, histories }: Histories, name: string): ArchivedHistory {
-  // An id that was printed before an upgrade can be an alias now.
-  const [history, other] = histories.filter(({ id, names }) => id.startsWith(name) || names.has(name));
+  const [history, other] = histories.filter((each) => isNamed(each, name));
   if (history !== undefined && other === undefined) return history;
   const found = history === undefined ? 'no history' : 'several histories that begin with';
   throw historyNeeded(`${directory} has ${found} ${printable(name)}`, histories);

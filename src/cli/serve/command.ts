@@ -65,6 +65,7 @@ export interface ServeFlags extends ServerTlsFlags, PeerTlsFlags, RetentionFlags
   readonly watchProgressNotifyInterval: number;
   readonly insecure?: boolean;
   readonly access?: string;
+  readonly backupDir?: string;
   readonly authToken: string;
   readonly authTokenTtl: number;
   readonly bcryptCost: number;
@@ -96,7 +97,14 @@ interface ConfiguredServer extends ServerDefinition {
   readonly config: ReplicaConfig | PrimaryBackupConfig;
 }
 
-const restoreDetails = ['restoreAt', 'restoreHistory', 'restoreUsers', 'restoreDiscard', 'restoreOn'];
+const restoreDetails = [
+  'restoreAt',
+  'restoreHistory',
+  'restoreUsers',
+  'restoreDiscard',
+  'restoreIgnoreArchive',
+  'restoreOn',
+];
 
 /** Checks the flags, and starts nothing. @throws CommandFailure */
 export function serverOf(parsed: ServeFlags, given: GivenFlags, terminal: Terminal): ConfiguredServer {
@@ -111,7 +119,8 @@ export function serverOf(parsed: ServeFlags, given: GivenFlags, terminal: Termin
     requireOption(flags.trailDir, '--trail-dir <directory>');
   if (restoreDetails.some((name) => given.has(name)))
     requireOption(flags.restoreFrom, '--restore-from <path>');
-  if (given.has('restoreFrom') || given.has('statefulSet')) requireOption(flags.autoJoin, '--auto-join');
+  if (['restoreFrom', 'statefulSet', 'offsiteReport'].some((name) => given.has(name)))
+    requireOption(flags.autoJoin, '--auto-join');
   try {
     const server =
       engine === 'primary-backup'

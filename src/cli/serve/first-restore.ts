@@ -1,16 +1,17 @@
-import { isOfCluster, listFiles, suffixes } from '../../backup/archive/names.js';
+import { isOfCluster } from '../../backup/archive/names.js';
 import type { GapEnd } from '../../backup/archive/users-at.js';
 import { explained } from '../../backup/restore/errors.js';
 import { restoreSnapshot } from '../../backup/restore/restore.js';
 import { savedOpening } from '../../backup/restore/saved-file.js';
 import type { MemberOption } from '../../bootstrap/members.js';
 import { realRandom } from '../../nodejs/random.js';
+import type { NewestBackup } from '../../replica/membership/restoring-seat.js';
 import type { Logger } from '../../runtime/logger.js';
-import { orNone } from '../../server/seats/directory.js';
 import { formatTime } from '../archive/time.js';
 import { CommandFailure, wrongUsage } from '../errors.js';
 import { archivedFields, archivedRestore, type ArchivedRestore } from '../snapshot/archived.js';
 import { fileFailure } from '../snapshot/commands.js';
+import { refuseContinuedFile } from '../snapshot/continued-file.js';
 import type { Terminal } from '../terminal.js';
 import type { RestoreMoment } from './flags.js';
 
@@ -20,8 +21,8 @@ export interface FirstRestoreFlags {
   readonly restoreHistory?: string;
   readonly restoreUsers?: GapEnd;
   readonly restoreDiscard?: string;
+  readonly restoreIgnoreArchive?: boolean;
   readonly restoreOn?: number;
-  readonly backupDir?: string;
 }
 
 interface Restore {
@@ -29,6 +30,8 @@ interface Restore {
   readonly dataDirectory: string;
   readonly engine: string;
   readonly member: MemberOption;
+  /** Finds the newest backup of each seat. */
+  readonly newestBackups: () => Promise<NewestBackup[]>;
 }
 
 /** As many characters of a cluster id as `synod backup list` shows. */
@@ -40,21 +43,18 @@ const shortIdLength = 8;
  * @throws CommandFailure if the newest backup can be of a cluster that these flags have begun
  */
 async function refuseRepetition(
-  path: string,
+  { path, newestBackups }: Restore,
   archived: ArchivedRestore | undefined,
-  { backupDir, restoreDiscard }: FirstRestoreFlags,
+  { restoreDiscard }: FirstRestoreFlags,
 ): Promise<void> {
-  const directories = [archived && path, backupDir].filter((directory) => directory !== undefined);
-  const listings = directories.map((directory) => orNone(directory, listFiles(directory, suffixes.backup)));
-  const backups = (await Promise.all(listings)).flat();
+  const backups = await newestBackups();
   const newest = backups.sort((one, other) => one.timeMs - other.timeMs).at(-1);
   if (newest === undefined) return;
   const clusterId =
     archived?.moment.history.clusterId ?? (await explained(path, () => savedOpening(path))).header?.clusterId;
   if (clusterId !== undefined && isOfCluster(newest, clusterId)) return;
-  // A restore from an archive records its parent. A cluster without one was founded while these flags were not set.
-  const opening = await savedOpening(newest.path).catch(() => undefined);
-  if (archived && opening && !opening.administration.parentHistoryId) return;
+  // Such a cluster was founded while these flags were not set.
+  if (archived && newest.wasFoundedEmpty) return;
   const later = newest.owner.replaceAll(/^synod-|-\d+-$/g, '').slice(0, shortIdLength);
   if (restoreDiscard === later) return;
   throw wrongUsage(
@@ -64,27 +64,30 @@ async function refuseRepetition(
 }
 
 /** The steps that are shared with `synod snapshot restore` name the flags of that command. */
-function withOwnFlags({ details }: CommandFailure): CommandFailure {
+function withOwnFlags({ details }: CommandFailure, { id }: MemberOption): CommandFailure {
   const message = details.message
     .replace('--at or --at-revision', '--at')
     .replace('--at and --at-revision need', '--at needs')
+    .replace('restore that file, without --at', `restore that file with --restore-on ${id}, without --at`)
     .replaceAll(/(?<!\S)--(at|history|users)(?:-revision)?\b/g, '--restore-$1');
   return new CommandFailure({ ...details, message });
 }
 
 /** Restores the backup of `--restore-from` as a cluster of one member. @throws CommandFailure */
 export async function restoreFirst(
-  { path, dataDirectory, engine, member }: Restore,
+  restore: Restore,
   flags: FirstRestoreFlags,
   logger: Logger,
   terminal: Terminal,
 ): Promise<void> {
-  const { restoreAt, restoreHistory, restoreUsers } = flags;
-  const fail = (error: unknown): Promise<never> => Promise.reject(withOwnFlags(fileFailure(error, path)));
+  const { path, dataDirectory, engine, member } = restore;
+  const { restoreAt, restoreHistory, restoreUsers, restoreIgnoreArchive } = flags;
+  const fail = (error: unknown): Promise<never> =>
+    Promise.reject(withOwnFlags(fileFailure(error, path), member));
   const archived = await archivedRestore(
     path,
     {
-      ...restoreAt,
+      ...restoreAt?.flags,
       ...(restoreHistory !== undefined && { history: restoreHistory }),
       ...(restoreUsers !== undefined && { users: restoreUsers }),
       dataDir: dataDirectory,
@@ -93,7 +96,13 @@ export async function restoreFirst(
     { group: 0, peers: member.address, memberCount: 1, ids: [member.id] },
     terminal,
   ).catch(fail);
-  await refuseRepetition(path, archived, flags).catch(fail);
+  await refuseRepetition(restore, archived, flags).catch(fail);
+  if (archived === undefined && !restoreIgnoreArchive)
+    await refuseContinuedFile(path, {
+      latest: (directory, history) =>
+        `start all members with --restore-from ${directory} --restore-at latest${history}`,
+      fileOnly: '--restore-ignore-archive',
+    }).catch(fail);
   const { keys, completeThrough } = await restoreSnapshot({
     path,
     dataDirectory,

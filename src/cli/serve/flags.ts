@@ -140,11 +140,18 @@ const clusterOptions = (): Option[] => [
   ),
 ];
 
-/** As the flags `--at` and `--at-revision` of a restore. */
-export type RestoreMoment = { readonly at: number | 'latest' } | { readonly atRevision: number };
+export interface RestoreMoment {
+  /** The seats compare this, because a relative time has another value in each process. */
+  readonly text: string;
+  /** As the flags `--at` and `--at-revision` of a restore. */
+  readonly flags: { readonly at: number | 'latest' } | { readonly atRevision: number };
+}
 
-const parseRestoreMoment = (text: string): RestoreMoment =>
-  /^\d+$/.test(text) ? { atRevision: parseRevision(text) } : { at: parseMoment(text) };
+const parseRestoreMoment = (text: string): RestoreMoment => {
+  if (/^\d+$/.test(text)) return { text, flags: { atRevision: parseRevision(text) } };
+  const at = parseMoment(text);
+  return { text: at === 'latest' ? at : text, flags: { at } };
+};
 
 const seatOptions = (): Option[] =>
   group('Options for automatic membership:', [
@@ -157,6 +164,10 @@ const seatOptions = (): Option[] =>
       'Kubernetes: use only as many of --peers as the annotation synod/members of this StatefulSet says',
     ),
     serviceAccountOption(),
+    fileOption(
+      '--offsite-report',
+      'begin an empty cluster only if this file exists and is empty; another program writes into it whether there are backups elsewhere',
+    ).env('SYNOD_OFFSITE_REPORT'),
     valueOption(
       '--restore-from <path>',
       'begin a new cluster with this backup or backup directory',
@@ -173,9 +184,13 @@ const seatOptions = (): Option[] =>
       'if the archive has a gap in the users: take those of this end',
     ).choices(['earlier', 'later']),
     new Option('--restore-discard <id>', 'restore although this later cluster has newer backups'),
+    new Option(
+      '--restore-ignore-archive',
+      'for a file: restore it although the archive beside it has later writes',
+    ).conflicts('restoreAt'),
     valueOption(
       '--restore-on <id>',
-      'the entry of --peers that has the backup; defaults to the first',
+      'the entry of --peers that restores; defaults to the one whose archive ends last, or for a file to the first',
       parseId,
     ),
   ]);

@@ -1,20 +1,23 @@
 // Turns the flags of `--auto-join` into the options of a seat.
 
-import { existsSync } from 'node:fs';
 import { defaultEngine } from '../../bootstrap/defaults.js';
 import { OptionsError } from '../../bootstrap/members.js';
+import type { NewestBackup } from '../../replica/membership/restoring-seat.js';
 import { leastSeats } from '../../replica/membership/seats.js';
 import type { Logger } from '../../runtime/logger.js';
 import type { ReplicaConfig } from '../../server/config.js';
 import { KubernetesApi } from '../../server/kubernetes.js';
+import { newestBackupOf, type RestoreRequest } from '../../server/seats/offer.js';
 import { fixedRoster, statefulSetRoster } from '../../server/seats/roster.js';
-import type { SeatOptions } from '../../server/seats/start.js';
+import type { FirstRestore, SeatOptions } from '../../server/seats/start.js';
 import type { Terminal } from '../terminal.js';
 import type { FirstRestoreFlags } from './first-restore.js';
+import type { RestoreMoment } from './flags.js';
 
 export interface SeatFlags extends FirstRestoreFlags {
   readonly autoJoin?: boolean;
   readonly statefulSet?: string;
+  readonly offsiteReport?: string;
   readonly serviceAccountDir: string;
 }
 
@@ -39,12 +42,14 @@ export function seatOf(
   const founder = members.find(({ id }) => id === (flags.restoreOn ?? id));
   if (own === undefined || founder === undefined)
     throw new OptionsError(`--restore-on is ${flags.restoreOn}; it must be an id of --peers`);
-  const { statefulSet, restoreFrom } = flags;
+  const { statefulSet, offsiteReport } = flags;
+  const comparesArchives = flags.restoreAt !== undefined && flags.restoreOn === undefined;
   const addresses = members.map(({ address }) => address);
   return {
     own,
     others: addresses.filter((address) => address !== own.address),
-    founder: founder.address,
+    founder: comparesArchives ? undefined : founder.address,
+    offsiteReport,
     engine,
     dataDirectory,
     followsRoster: statefulSet !== undefined,
@@ -52,21 +57,44 @@ export function seatOf(
       statefulSet === undefined
         ? fixedRoster(addresses)
         : statefulSetRoster(new KubernetesApi(flags.serviceAccountDir), statefulSet, addresses),
-    restore:
-      restoreFrom === undefined
-        ? undefined
-        : {
-            obstacle: () => (existsSync(restoreFrom) ? '' : `${restoreFrom} does not exist yet`),
-            run: async (member) => {
-              // Imported on demand: few starts restore anything.
-              const { restoreFirst } = await import('./first-restore.js');
-              await restoreFirst(
-                { path: restoreFrom, dataDirectory, engine: engine ?? defaultEngine, member },
-                flags,
-                logger,
-                terminal,
-              );
-            },
-          },
+    restore: restoreOf(
+      flags,
+      { dataDirectory, engine: engine ?? defaultEngine, backupDirectory: config.backups?.directory },
+      logger,
+      terminal,
+    ),
+  };
+}
+
+interface Place {
+  readonly dataDirectory: string;
+  readonly backupDirectory: string | undefined;
+  readonly engine: string;
+}
+
+function targetOf({ flags }: RestoreMoment): RestoreRequest['target'] {
+  if ('atRevision' in flags) return { revision: flags.atRevision };
+  return flags.at === 'latest' ? flags.at : { timeMs: flags.at };
+}
+
+function restoreOf(
+  flags: SeatFlags,
+  { dataDirectory, backupDirectory, engine }: Place,
+  logger: Logger,
+  terminal: Terminal,
+): FirstRestore | undefined {
+  const { restoreFrom: path, restoreAt, restoreHistory: history = '' } = flags;
+  if (path === undefined) return undefined;
+  const target = restoreAt && targetOf(restoreAt);
+  const request = { path, moment: restoreAt?.text ?? '', history, backupDirectory, target };
+  return {
+    request,
+    run: async (member, ofOthers) => {
+      const newestBackups = async (): Promise<NewestBackup[]> =>
+        ofOthers.concat((await newestBackupOf(request)) ?? []);
+      // Imported on demand: few starts restore anything.
+      const { restoreFirst } = await import('./first-restore.js');
+      await restoreFirst({ path, dataDirectory, engine, member, newestBackups }, flags, logger, terminal);
+    },
   };
 }

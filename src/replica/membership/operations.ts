@@ -117,6 +117,7 @@ export class MemberOperations {
   readonly #completion: Completion;
   /** Calls in progress that remove this replica. */
   #ownRemovals = 0;
+  #isExpected: (address: string) => boolean = () => false;
 
   constructor(options: MemberOperationsOptions) {
     this.#options = options;
@@ -154,6 +155,11 @@ export class MemberOperations {
     return this.#options.isProtected();
   }
 
+  /** Lets new replicas at some addresses join a protected cluster without a reservation. */
+  admitUnreserved(isExpected: (address: string) => boolean): void {
+    this.#isExpected = isExpected;
+  }
+
   /** Registers a new directory as a learner. A copy of the call returns the same id. @throws CallError */
   async join(
     directory: Incarnation,
@@ -187,6 +193,7 @@ export class MemberOperations {
     await this.#catchUp(signal);
     const id = reservedId(membership(), directory, address);
     if (id !== undefined) return id;
+    if (!needsReservation && this.#isExpected(address)) return undefined;
     throw membersRefused(
       needsReservation
         ? missingReservation(membership(), registry.members, address)

@@ -5,6 +5,7 @@
  * Only one seat, the founder, ever creates a cluster, and only if every other seat has answered that it is empty. These answers can be
  * out of date, so safety does not rest on them. The new cluster has a random id, and stays closed to clients until every seat has joined
  * it with an empty directory (R34). A restore takes the same path, so only the founder needs the backup.
+ * restoring-seat.ts chooses that founder.
  *
  * This file only decides. `server/seats/` asks the peers, and acts.
  */
@@ -18,14 +19,15 @@ import {
 } from '../../replicated-log/membership.js';
 import type { Member } from '../../replicated-log/peer-registry.js';
 import type { VoterChange } from './operations.js';
+import { chooseRestorer, type RestoreOffer } from './restoring-seat.js';
 
 /** With fewer, the loss of one directory would stop the cluster. */
 export const leastSeats = 3;
 
 /** How a cluster is to begin. All seats must agree on it, because their settings can change one after the other. */
 export interface FoundingPlan {
-  /** The address of the seat that creates the cluster. */
-  readonly founder: string;
+  /** The address of the seat that creates the cluster. Undefined if that is the seat whose archive ends last. */
+  readonly founder: string | undefined;
   readonly restores: boolean;
 }
 
@@ -33,12 +35,16 @@ export interface EmptySeat extends FoundingPlan {
   readonly kind: 'empty';
   /** Whether it has backups, or the directory of a removed replica. Either shows that a cluster has existed. */
   readonly hasRemains: boolean;
+  /** Why there may be backups elsewhere, such as in a bucket. These count as remains. */
+  readonly offsite?: string | undefined;
+  /** Undefined without a restore, and for a seat of release 0.8.0. */
+  readonly offer?: RestoreOffer | undefined;
 }
 
 export interface TakenSeat {
   /** A seat that is `serving` or `forming` can admit a new replica. One that is `holding` only has data. */
   readonly kind: 'serving' | 'forming' | 'holding';
-  /** Undefined while it restores, and for a replica without `--auto-join`. */
+  /** Undefined while it creates the cluster, and for a replica without `--auto-join`. */
   readonly replica: ReplicaId | undefined;
   /** `waiting`: it was asked to stop, but is still needed. `leaving`: it may stop at any moment. */
   readonly stop: 'none' | 'waiting' | 'leaving';
@@ -87,26 +93,52 @@ export function firstStep(
     const next = earlier.find((seat) => (survey.get(seat)?.kind ?? 'empty') === 'empty');
     return next === undefined ? { kind: 'join', endpoints: forming } : wait(`${next} joins first`);
   }
-  const obstacle = foundingObstacle(own, seats, new Map([...survey, [address, own]]));
+  const all: Survey = new Map([...survey, [address, own]]);
+  const obstacle = foundingObstacle(own, seats, all);
   if (obstacle !== undefined) return wait(obstacle);
-  return own.founder === address ? { kind: 'found' } : wait(`${own.founder} creates the cluster`);
+  const founder = chooseRestorer(offersIn(all), seats, own.founder);
+  if (founder.kind === 'wait') return founder;
+  return founder.address === address ? { kind: 'found' } : wait(`${founder.address} creates the cluster`);
+}
+
+export function offersIn(survey: Survey): Map<string, RestoreOffer> {
+  const offers = new Map<string, RestoreOffer>();
+  for (const [address, report] of survey)
+    if (report.kind === 'empty' && report.offer !== undefined) offers.set(address, report.offer);
+  return offers;
 }
 
 function foundingObstacle(plan: FoundingPlan, seats: readonly string[], all: Survey): string | undefined {
+  const [creating] = addressesWith(
+    all,
+    (report) => report.kind === 'holding' && report.replica === undefined,
+  );
+  if (creating !== undefined) return `${creating} creates the cluster`;
   const holding = addressesWith(all, ({ kind }) => kind !== 'empty');
   if (holding.length > 0)
     return `there is data at ${holding.join(', ')}, but no majority serves. If it is lost for good, see docs/operate/troubleshooting.md#lost-majority`;
   const silent = seats.filter((seat) => !all.has(seat));
   if (silent.length > 0) return `a new cluster needs an answer from ${silent.join(', ')}`;
-  if (!seats.includes(plan.founder)) return `the founder ${plan.founder} is not among the members`;
+  if (plan.founder !== undefined && !seats.includes(plan.founder))
+    return `the founder ${plan.founder} is not among the members`;
+  const earlier = addressesWith(all, (report) => report.kind === 'empty' && report.restores && !report.offer);
+  if (plan.founder === undefined && earlier.length > 0)
+    return `the release at ${earlier.join(', ')} cannot compare archives. Upgrade it, or give all members --restore-on with the one whose archive ends last`;
   const differing = addressesWith(
     all,
     (report) =>
       report.kind === 'empty' && (report.founder !== plan.founder || report.restores !== plan.restores),
   );
   if (differing.length > 0) return `--peers or the flags of the restore differ at ${differing.join(', ')}`;
+  return plan.restores ? undefined : remainsObstacle(all);
+}
+
+function remainsObstacle(all: Survey): string | undefined {
+  for (const [address, report] of all)
+    if (report.kind === 'empty' && report.offsite !== undefined)
+      return `${address} does not rule out backups elsewhere: ${report.offsite}`;
   const remains = addressesWith(all, (report) => report.kind === 'empty' && report.hasRemains);
-  if (remains.length === 0 || plan.restores) return undefined;
+  if (remains.length === 0) return undefined;
   return `backups or files of an earlier cluster remain at ${remains.join(', ')}, or the backup directory there cannot be read. Restore with --restore-from, or move them away to begin without data`;
 }
 
@@ -155,6 +187,14 @@ export function dueChanges(
   const add = successions.flatMap((change) => change.add);
   const isComplete = seats.every((seat) => at(seat).some((id) => voters.includes(id) || add.includes(id)));
   return isComplete && add.length > 0 ? [{ add, remove: [] }, ...removals] : removals;
+}
+
+/** Names the seats for which a new cluster waits; empty if there are none. */
+export function formingObstacle({ membership, members, active }: SeatView, seats: readonly string[]): string {
+  const present = members.filter(({ id }) => active.includes(id)).map(({ address }) => address);
+  const missing = seats.filter((seat) => !present.includes(seat));
+  if (!isForming(membership) || missing.length === 0) return '';
+  return `the new cluster serves no client until it is joined by ${missing.join(', ')}; see the log there`;
 }
 
 /**

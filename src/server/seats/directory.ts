@@ -1,14 +1,15 @@
 // What a seat has on its disks.
 
-import { rename, rm } from 'node:fs/promises';
+import { readFile, rename, rm } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { listFiles, suffixes } from '../../backup/archive/names.js';
-import { obstaclesIn } from '../../backup/restore/target.js';
+import { obstaclesIn, restoreInto } from '../../backup/restore/target.js';
 import { findState } from '../../bootstrap/layout.js';
 import { directoryContent, unusableDirectory } from '../../nodejs/directory.js';
 import { codeOf, syncNodeDirectory } from '../../nodejs/disk.js';
 import { DirectoryMismatch, identityFile, restoreMarker } from '../../replica/directory/identity.js';
+import { describeSystemError } from '../../runtime/errors.js';
 import { temporarySuffix } from '../../storage/file-operations.js';
 
 /** Only a missing directory is empty. One that cannot be read may have data. @throws UnusableDirectory */
@@ -43,6 +44,24 @@ export async function hasReplica(dataDirectory: string, restores: boolean): Prom
   throw new DirectoryMismatch(
     `${dataDirectory} has no replica, but is not empty (it contains ${other}). Check --data-dir; to join as a new replica, empty the directory`,
   );
+}
+
+/** Another seat can be chosen after a restore here was interrupted. @throws DirectoryInUse, DirectoryMismatch, UnusableDirectory */
+export async function discardIncompleteRestore(dataDirectory: string): Promise<void> {
+  if (!(await namesIn(dataDirectory)).includes(restoreMarker)) return;
+  // A restore begins by deleting what an earlier one has left.
+  await restoreInto(dataDirectory, {}, () => Promise.resolve());
+}
+
+const reportLimitCharacters = 500;
+
+/** Determines `EmptySeat.offsite` from the file of `--offsite-report`. Only an empty file says that there are no backups. */
+export async function offsiteObstacle(path: string | undefined): Promise<string | undefined> {
+  if (path === undefined) return undefined;
+  const report = await readFile(path, 'utf8').catch(
+    (error: unknown) => `they have not been checked yet (${path}: ${describeSystemError(error)})`,
+  );
+  return report === '' ? undefined : report.trim().slice(0, reportLimitCharacters);
 }
 
 const listingLimitMs = 2000;

@@ -2,6 +2,7 @@ import type { VoterChange } from '../../replica/membership/operations.js';
 import {
   areAllStopping,
   dueChanges,
+  formingObstacle,
   isDispensable,
   isForming,
   isSeated,
@@ -91,15 +92,16 @@ export class SeatKeeper {
     return this.#preparing;
   }
 
-  /** Returns why no due change was accepted; empty if one was, or none is due. @throws Error if the roster cannot be read */
+  /** Returns why no due change was accepted, or why a new cluster stays closed; otherwise empty. @throws Error if the roster cannot be read */
   async #proposeChange(closing: CancelSignal): Promise<string> {
     const { replica, readRoster, logger } = this.#options;
     const { membership } = replica;
     const { seats, vacated } = await readRoster();
     // A member that has joined since may have read a later roster.
     if (replica.membership !== membership) return '';
-    let problem = '';
-    for (const change of dueChanges(this.#view(), seats, vacated)) {
+    const view = this.#view();
+    let problem = formingObstacle(view, seats);
+    for (const change of dueChanges(view, seats, vacated)) {
       if (replica.membership !== membership) return '';
       try {
         await this.#begin(change, closing);

@@ -4,16 +4,32 @@ import type { MemberOption } from '../../bootstrap/members.js';
 import { realClock } from '../../nodejs/clock.js';
 import { realRandom } from '../../nodejs/random.js';
 import { RemovedFromCluster } from '../../replica/membership/admission.js';
-import { firstStep, isForming, type EmptySeat, type FirstStep } from '../../replica/membership/seats.js';
+import type { NewestBackup } from '../../replica/membership/restoring-seat.js';
+import {
+  firstStep,
+  isForming,
+  offersIn,
+  type EmptySeat,
+  type FirstStep,
+  type Survey,
+} from '../../replica/membership/seats.js';
 import { replicaId } from '../../replicated-log/ids.js';
 import { errorMessage } from '../../runtime/errors.js';
 import type { ReplicaConfig } from '../config.js';
 import { JoinError } from '../join.js';
 import { runReplica, type VotingReplica } from '../start-replica.js';
 import { openTls, type ReplicaTls } from '../tls.js';
-import { deleteRemoved, hasReplica, remainsCheck, setAside } from './directory.js';
+import {
+  deleteRemoved,
+  discardIncompleteRestore,
+  hasReplica,
+  offsiteObstacle,
+  remainsCheck,
+  setAside,
+} from './directory.js';
 import { SeatKeeper } from './keeper.js';
 import { Lobby } from './lobby.js';
+import { OfferReader, type RestoreRequest } from './offer.js';
 import type { ReadRoster } from './roster.js';
 import { serveSeat, surveySeats } from './survey.js';
 
@@ -25,17 +41,19 @@ const cleanupIntervalMs = 1000;
 
 /** The backup with which a new cluster begins. */
 export interface FirstRestore {
-  /** Why the restore cannot begin yet; empty if it can. */
-  readonly obstacle: () => string;
-  /** Creates the data directory of a cluster that has only this member. */
-  readonly run: (member: MemberOption) => Promise<void>;
+  readonly request: RestoreRequest;
+  /** Creates the data directory of a cluster that has only this member. @param ofOthers the newest backup of each other seat */
+  readonly run: (member: MemberOption, ofOthers: readonly NewestBackup[]) => Promise<void>;
 }
 
 export interface SeatOptions {
   readonly own: MemberOption;
   /** The addresses of all other seats, also of those that are out of use. */
   readonly others: readonly string[];
-  readonly founder: string;
+  /** See `FoundingPlan.founder`. */
+  readonly founder: string | undefined;
+  /** The file of `--offsite-report`. */
+  readonly offsiteReport: string | undefined;
   readonly dataDirectory: string;
   readonly engine: string | undefined;
   readonly readRoster: ReadRoster;
@@ -60,6 +78,8 @@ type Cluster = ReplicaConfig['cluster'];
 /** Takes a seat: continues with the data directory, or else joins or founds the cluster. Waits for as long as neither is safe. */
 export class SeatStart {
   readonly #hasRemains: () => Promise<boolean>;
+  readonly #offers: OfferReader | undefined;
+  #lastSurvey: Survey = new Map();
   #hasMetAll = false;
   #logged = { reason: '', atMs: -Infinity };
 
@@ -69,6 +89,7 @@ export class SeatStart {
     private readonly onWaiting: (waiting: Waiting) => void,
   ) {
     this.#hasRemains = remainsCheck(seat.dataDirectory, config.backups?.directory);
+    this.#offers = seat.restore && new OfferReader(seat.restore.request);
   }
 
   /** @throws as `startReplica`, and what the restore throws */
@@ -103,25 +124,24 @@ export class SeatStart {
 
   async #awaitCluster(tls: ReplicaTls): Promise<Cluster> {
     const { listeners, furtherListeners = [], peerAddress, logger } = this.config;
-    const { own, founder, restore, others, engine } = this.seat;
-    const plan = { kind: 'empty', founder, restores: restore !== undefined } as const;
-    await using lobby = new Lobby({ ...plan, hasRemains: await this.#hasRemains() });
+    const { own, restore, others, engine, dataDirectory } = this.seat;
+    await using lobby = new Lobby(await this.#ownReport());
     const metrics = furtherListeners.find(({ use }) => use === 'metrics')?.address;
     await lobby.listen({ own: own.address, peers: listeners.peers ?? peerAddress, metrics }, tls.peers);
     for (;;) {
       // An operator can mount the disk, or restore by hand, while the process waits.
       if (await this.#hasReplica()) return joining(others);
-      const report = { ...plan, hasRemains: await this.#hasRemains() };
-      lobby.report = report;
-      const step = await this.#nextStep(report, tls);
-      if (step.kind === 'join') return joining(step.endpoints);
+      const step = await this.#confirmedStep(lobby, tls);
       if (step.kind === 'found') break;
+      if (step.kind === 'join') {
+        if (restore !== undefined) await discardIncompleteRestore(dataDirectory);
+        return joining(step.endpoints);
+      }
       lobby.reason = step.reason;
       await realClock.sleep(pollMs);
     }
-    lobby.report = { kind: 'holding', replica: undefined, stop: 'none' };
     logger.info('cluster-founded', 'all members are empty; creating a new cluster', {
-      restores: plan.restores,
+      restores: restore !== undefined,
     });
     if (restore === undefined) {
       const me = replicaId(own.id);
@@ -130,22 +150,48 @@ export class SeatStart {
     }
     lobby.reason = 'restoring the backup';
     this.onWaiting({ reason: lobby.reason, awaitsFounders: false });
-    await restore.run(own);
+    const offers = [...offersIn(this.#lastSurvey).values()];
+    const newestBackups = offers.flatMap(({ newestBackup }) => newestBackup ?? []);
+    await restore.run(own, newestBackups);
     return joining(others);
   }
 
+  async #ownReport(): Promise<EmptySeat> {
+    const { founder, restore, offsiteReport } = this.seat;
+    const offsite = await offsiteObstacle(offsiteReport);
+    const hasRemains = offsite !== undefined || (await this.#hasRemains());
+    const offer = this.#offers?.offer;
+    return { kind: 'empty', founder, restores: restore !== undefined, hasRemains, offsite, offer };
+  }
+
+  /**
+   * While a directory changes, two seats can each find that they are the founder. So a founder first announces itself, and then asks
+   * again. At least one of the two then sees the other, and steps back.
+   */
+  async #confirmedStep(lobby: Lobby, tls: ReplicaTls): Promise<FirstStep> {
+    const report = await this.#ownReport();
+    lobby.report = report;
+    const step = await this.#nextStep(report, tls);
+    if (step.kind !== 'found') return step;
+    lobby.report = { kind: 'holding', replica: undefined, stop: 'none' };
+    const confirmed = await this.#nextStep(report, tls);
+    if (confirmed.kind !== 'found') lobby.report = report;
+    return confirmed;
+  }
+
   async #nextStep(report: EmptySeat, tls: ReplicaTls): Promise<FirstStep> {
-    const { own, others, readRoster, restore } = this.seat;
+    const { own, others, readRoster } = this.seat;
     const roster = await readRoster().catch(errorMessage);
     if (typeof roster === 'string') return this.#report(`cannot read the number of members: ${roster}`);
-    const restoreObstacle = restore?.obstacle() ?? '';
     const { survey, failures } = await surveySeats(others, tls.toPeers);
+    this.#lastSurvey = survey;
+    const isNew = survey.values().every(({ kind }) => kind === 'empty');
+    // The flags of a restore can stay set, and a seat that joins need not read its backups.
+    if (isNew) this.#offers?.refresh();
     const step = firstStep(own.address, report, roster.seats, survey);
-    if (step.kind === 'found' && restoreObstacle !== '') return this.#report(restoreObstacle);
     if (step.kind !== 'wait') return step;
     const silent = [...failures].filter(([address]) => roster.seats.includes(address));
     this.#hasMetAll ||= silent.length === 0;
-    const isNew = survey.values().every(({ kind }) => kind === 'empty');
     return this.#report(step.reason, isNew && !this.#hasMetAll, Object.fromEntries(silent));
   }
 
@@ -183,6 +229,10 @@ export class SeatStart {
         logger,
       });
       serveSeat(peerServer, keeper);
+      // No client can make a reservation yet. The seats count as reserved, like the initial members of any cluster.
+      replica.memberOperations.admitUnreserved(
+        (address) => isForming(replica.membership) && others.includes(address),
+      );
       // A write would be acknowledged with only one copy (R34).
       return (socket, serve) => (isForming(replica.membership) ? socket.destroy() : serve());
     });

@@ -26,16 +26,28 @@ const states = {
 
 function toWire(address: string, report: SeatReport): DescribeSeatResponse {
   const shared = { address, state: states[report.kind] };
-  if (report.kind === 'empty') return { ...shared, ...report, stopping: false, leaving: false };
+  if (report.kind === 'empty') {
+    const { founder = '', restores, hasRemains, offsite, offer } = report;
+    return { ...shared, founder, restores, hasRemains, offsite, offer, stopping: false, leaving: false };
+  }
   const { replica, stop } = report;
   const stopFields = { stopping: stop !== 'none', leaving: stop === 'leaving' };
-  return { ...shared, ...stopFields, replicaId: replica, founder: '', restores: false, hasRemains: false };
+  return {
+    ...shared,
+    ...stopFields,
+    replicaId: replica,
+    founder: '',
+    restores: false,
+    hasRemains: false,
+    offer: undefined,
+  };
 }
 
 /** A state of a later release counts as data. */
 function fromWire(response: DescribeSeatResponse): SeatReport {
-  const { state, founder, restores, hasRemains, replicaId: id, stopping, leaving } = response;
-  if (state === SeatState.EMPTY) return { kind: 'empty', founder, restores, hasRemains };
+  const { state, founder, restores, hasRemains, offsite, offer, replicaId: id, stopping, leaving } = response;
+  if (state === SeatState.EMPTY)
+    return { kind: 'empty', founder: founder || undefined, restores, hasRemains, offsite, offer };
   return {
     kind: state === SeatState.SERVING ? 'serving' : state === SeatState.FORMING ? 'forming' : 'holding',
     replica: id === undefined ? undefined : replicaId(id),

@@ -2,12 +2,14 @@ import { expect } from 'chai';
 import {
   dueChanges,
   firstStep,
+  formingObstacle,
   isSeated,
   keepsMajority,
   type EmptySeat,
   type SeatReport,
   type TakenSeat,
 } from '../../../src/replica/membership/seats.js';
+import type { Candidate, RestoreOffer } from '../../../src/replica/membership/restoring-seat.js';
 import { replicaId } from '../../../src/replicated-log/ids.js';
 import { foundedBy, type Membership } from '../../../src/replicated-log/membership.js';
 
@@ -40,6 +42,7 @@ describe('the first step of an empty seat', () => {
     { ...empty, founder: 'b' },
     { ...empty, restores: true },
     { ...empty, hasRemains: true },
+    { ...empty, offsite: 'the bucket has backups' },
     taken('holding'),
     taken('forming'),
     taken('serving'),
@@ -85,6 +88,104 @@ describe('the first step of an empty seat', () => {
   });
 });
 
+describe('the seat that restores', () => {
+  const end = (revision: number, fields: Partial<Candidate> = {}): Candidate => ({
+    names: ['h'],
+    directory: 'backups',
+    isSource: true,
+    hasMoment: true,
+    revision,
+    settingsVersion: 0,
+    doubt: '',
+    untilMs: revision,
+    ...fields,
+  });
+  const seat = (candidates: Candidate[], fields: Partial<RestoreOffer> = {}): EmptySeat => ({
+    ...empty,
+    founder: undefined,
+    restores: true,
+    offer: {
+      moment: 'latest',
+      history: '',
+      isReading: false,
+      problem: '',
+      missingPath: '',
+      newestBackup: undefined,
+      candidates,
+      ...fields,
+    },
+  });
+  const on = (founder: string, ...reports: EmptySeat[]) => reports.map((report) => ({ ...report, founder }));
+
+  /** Returns the seats that found the cluster or, if none does, the reason of the first. */
+  function outcomeOf(...reports: (SeatReport | undefined)[]): string {
+    const steps = three.map((address, index) => {
+      const own = reports[index];
+      const others = surveyOf(Object.fromEntries(three.map((other, at) => [other, reports[at]])));
+      others.delete(address);
+      return own?.kind === 'empty' ? firstStep(address, own, three, others) : undefined;
+    });
+    const founders = three.filter((_, index) => steps[index]?.kind === 'found');
+    return founders.join() || (steps[0] as { reason: string }).reason;
+  }
+
+  it('is the first of those whose archive ends last', () => {
+    const ends = [0, 1, 10, 1000];
+    for (const revisions of ends.flatMap((a) => ends.flatMap((b) => ends.map((c) => [a, b, c])))) {
+      const last = Math.max(...revisions);
+      const outcome = outcomeOf(...revisions.map((revision) => seat(revision ? [end(revision)] : [])));
+      if (last === 0) expect(outcome).to.include('no member has a backup');
+      else expect(outcome).to.equal(three[revisions.indexOf(last)]);
+    }
+  });
+
+  it('has the later users, or the intact archive, at the same revision', () => {
+    expect(outcomeOf(seat([end(9)]), seat([end(9, { settingsVersion: 2 })]), seat([]))).to.equal('b');
+    expect(outcomeOf(seat([end(9, { doubt: 'cut', untilMs: 1 })]), seat([]), seat([end(9)]))).to.equal('c');
+  });
+
+  it('has the requested moment, or else ends last and reports that it lacks it', () => {
+    const at = (revision: number, hasMoment: boolean) =>
+      seat([end(revision, { hasMoment })], { moment: '50' });
+    expect(outcomeOf(at(10, false), at(1000, false), at(50, true))).to.equal('c');
+    expect(outcomeOf(at(10, false), at(40, false), at(20, false))).to.equal('b');
+  });
+
+  it('is not chosen while another may have more', () => {
+    for (const [report, reason] of [
+      [undefined, 'needs an answer from c'],
+      [seat([], { isReading: true }), 'at c are still being read'],
+      [seat([], { problem: 'permission denied' }), 'permission denied'],
+      [seat([end(5)], { moment: '5' }), '--restore-at or --restore-history differ'],
+      [{ ...empty, restores: true }, 'the release at c cannot compare archives'],
+      [empty, 'the flags of the restore differ at c'],
+      [seat([end(5, { doubt: 'cut', untilMs: 10 })]), 'at c may have had later revisions: cut'],
+      [seat([end(0, { names: ['x'], hasMoment: false, doubt: 'cut', untilMs: 10 })]), 'may have had later'],
+      [seat([end(11, { isSource: false })]), 'c has revision 11 in backups'],
+      [{ kind: 'holding', replica: undefined, stop: 'none' }, 'c creates the cluster'],
+    ] as const)
+      expect(outcomeOf(seat([end(10)]), seat([]), report)).to.include(reason);
+  });
+
+  it('is never chosen among histories, but a history can have several names', () => {
+    const other = seat([end(5, { names: ['x'] })]);
+    expect(outcomeOf(seat([end(10)]), other, seat([end(20)]))).to.include(
+      'h with revision 20 at c, x with revision 5 at b. Choose one with --restore-history',
+    );
+    const unwritten = seat([end(1, { names: ['x'] })]);
+    expect(outcomeOf(seat([end(10)]), unwritten, seat([end(20, { names: ['y', 'h'] })]))).to.equal('c');
+  });
+
+  it('can be named, also beside unreadable backups and release 0.8.0, unless another has a later revision', () => {
+    const earlierRelease = { ...empty, restores: true };
+    expect(outcomeOf(...on('b', seat([], { problem: 'x' }), seat([end(10)]), earlierRelease))).to.equal('b');
+    expect(outcomeOf(...on('b', seat([end(11)]), seat([end(10)]), seat([])))).to.include('--restore-at 10');
+    expect(outcomeOf(...on('b', seat([]), seat([], { missingPath: 'file' }), seat([])))).to.equal(
+      'file does not exist yet at b',
+    );
+  });
+});
+
 describe('the changes that the seats make due', () => {
   /** @param addresses a letter for each member, whose ids begin with 1 */
   function changesOf(membership: Membership, addresses: string, active: number[], behind: number[] = []) {
@@ -103,6 +204,12 @@ describe('the changes that the seats make due', () => {
     expect(changesOf(forming, 'ab', [1, 2])).to.deep.equal([]);
     expect(changesOf(forming, 'abc', [1, 2, 3], [3])).to.deep.equal([]);
     expect(changesOf(forming, 'abc', [1, 2, 3])).to.deep.equal(['+2,3 -']);
+  });
+
+  it('name the seats that keep a new cluster closed', () => {
+    const view = { members: [{ id: replicaId(1), address: 'a' }], active: [replicaId(1)], promotable: [] };
+    expect(formingObstacle({ ...view, membership: membershipOf(0, [1]) }, three)).to.include('by b, c');
+    expect(formingObstacle({ ...view, membership: formed }, three)).to.equal('');
   });
 
   it('replace a voter only by a learner on its seat that has caught up, and only while it is silent', () => {

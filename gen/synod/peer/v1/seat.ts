@@ -42,7 +42,10 @@ export interface DescribeSeatResponse {
   /** Peer address of the process. An outdated host name can lead to another one. */
   address: string;
   state: SeatState;
-  /** If the seat is empty: the peer address of the process that is to create the cluster. */
+  /**
+   * If the seat is empty: the peer address of the process that is to create the cluster.
+   * Empty if that is the one whose offer is best.
+   */
   founder: string;
   /** If the seat is empty: a new cluster is to begin with a backup. */
   restores: boolean;
@@ -55,6 +58,53 @@ export interface DescribeSeatResponse {
   stopping: boolean;
   /** The replica may stop at any moment. */
   leaving: boolean;
+  /** If the seat is empty: why there may be backups elsewhere. has_remains is then set too. */
+  offsite?:
+    | string
+    | undefined;
+  /** If the seat is empty and restores: what it has found in its backups. */
+  offer: RestoreOffer | undefined;
+}
+
+export interface RestoreOffer {
+  /** The flags --restore-at and --restore-history, as they were written. */
+  moment: string;
+  history: string;
+  isReading: boolean;
+  /** Why the backups cannot be read; empty if they can. */
+  problem: string;
+  candidates: RestoreCandidate[];
+  newestBackup:
+    | NewestBackup
+    | undefined;
+  /** The path of --restore-from if that does not exist; otherwise empty. */
+  missingPath: string;
+}
+
+/** RestoreCandidate describes what one directory has of one history. */
+export interface RestoreCandidate {
+  /** The id of the history, followed by its aliases. */
+  names: string[];
+  directory: string;
+  /** The directory is that of --restore-from. */
+  isSource: boolean;
+  hasMoment: boolean;
+  /** Revision of the moment, or else the last one in the directory. */
+  revision: number;
+  /** Rises with each change of users or quotas. */
+  settingsVersion: number;
+  /** Why a part of the moment may be lost; empty if none is. */
+  doubt: string;
+  /** Unix time until which the directory is complete or, with a doubt, can have been written. */
+  untilMs: number;
+}
+
+export interface NewestBackup {
+  /** Beginning of the file name, with the ids of the cluster and the replica. */
+  owner: string;
+  timeMs: number;
+  /** Its cluster is known to have begun without a restore. */
+  wasFoundedEmpty: boolean;
 }
 
 export interface PrepareStopRequest {
@@ -110,6 +160,8 @@ function createBaseDescribeSeatResponse(): DescribeSeatResponse {
     replicaId: undefined,
     stopping: false,
     leaving: false,
+    offsite: undefined,
+    offer: undefined,
   };
 }
 
@@ -138,6 +190,12 @@ export const DescribeSeatResponse: MessageFns<DescribeSeatResponse> = {
     }
     if (message.leaving !== false) {
       writer.uint32(64).bool(message.leaving);
+    }
+    if (message.offsite !== undefined) {
+      writer.uint32(74).string(message.offsite);
+    }
+    if (message.offer !== undefined) {
+      RestoreOffer.encode(message.offer, writer.uint32(82).fork()).join();
     }
     return writer;
   },
@@ -217,6 +275,342 @@ export const DescribeSeatResponse: MessageFns<DescribeSeatResponse> = {
             }
 
             message.leaving = reader.bool();
+            continue;
+          }
+          case 9: {
+            if (tag !== 74) {
+              break;
+            }
+
+            message.offsite = reader.string();
+            continue;
+          }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.offer = RestoreOffer.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseRestoreOffer(): RestoreOffer {
+  return {
+    moment: "",
+    history: "",
+    isReading: false,
+    problem: "",
+    candidates: [],
+    newestBackup: undefined,
+    missingPath: "",
+  };
+}
+
+export const RestoreOffer: MessageFns<RestoreOffer> = {
+  encode(message: RestoreOffer, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.moment !== "") {
+      writer.uint32(10).string(message.moment);
+    }
+    if (message.history !== "") {
+      writer.uint32(18).string(message.history);
+    }
+    if (message.isReading !== false) {
+      writer.uint32(24).bool(message.isReading);
+    }
+    if (message.problem !== "") {
+      writer.uint32(34).string(message.problem);
+    }
+    for (const v of message.candidates) {
+      RestoreCandidate.encode(v!, writer.uint32(42).fork()).join();
+    }
+    if (message.newestBackup !== undefined) {
+      NewestBackup.encode(message.newestBackup, writer.uint32(50).fork()).join();
+    }
+    if (message.missingPath !== "") {
+      writer.uint32(58).string(message.missingPath);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RestoreOffer {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRestoreOffer();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.moment = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.history = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.isReading = reader.bool();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.problem = reader.string();
+            continue;
+          }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            message.candidates.push(RestoreCandidate.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.newestBackup = NewestBackup.decode(reader, reader.uint32());
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.missingPath = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseRestoreCandidate(): RestoreCandidate {
+  return {
+    names: [],
+    directory: "",
+    isSource: false,
+    hasMoment: false,
+    revision: 0,
+    settingsVersion: 0,
+    doubt: "",
+    untilMs: 0,
+  };
+}
+
+export const RestoreCandidate: MessageFns<RestoreCandidate> = {
+  encode(message: RestoreCandidate, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.names) {
+      writer.uint32(10).string(v!);
+    }
+    if (message.directory !== "") {
+      writer.uint32(18).string(message.directory);
+    }
+    if (message.isSource !== false) {
+      writer.uint32(24).bool(message.isSource);
+    }
+    if (message.hasMoment !== false) {
+      writer.uint32(32).bool(message.hasMoment);
+    }
+    if (message.revision !== 0) {
+      writer.uint32(40).uint64(message.revision);
+    }
+    if (message.settingsVersion !== 0) {
+      writer.uint32(48).uint64(message.settingsVersion);
+    }
+    if (message.doubt !== "") {
+      writer.uint32(58).string(message.doubt);
+    }
+    if (message.untilMs !== 0) {
+      writer.uint32(65).double(message.untilMs);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): RestoreCandidate {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseRestoreCandidate();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.names.push(reader.string());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.directory = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.isSource = reader.bool();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.hasMoment = reader.bool();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.revision = longToNumber(reader.uint64());
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.settingsVersion = longToNumber(reader.uint64());
+            continue;
+          }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.doubt = reader.string();
+            continue;
+          }
+          case 8: {
+            if (tag !== 65) {
+              break;
+            }
+
+            message.untilMs = reader.double();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseNewestBackup(): NewestBackup {
+  return { owner: "", timeMs: 0, wasFoundedEmpty: false };
+}
+
+export const NewestBackup: MessageFns<NewestBackup> = {
+  encode(message: NewestBackup, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.owner !== "") {
+      writer.uint32(10).string(message.owner);
+    }
+    if (message.timeMs !== 0) {
+      writer.uint32(17).double(message.timeMs);
+    }
+    if (message.wasFoundedEmpty !== false) {
+      writer.uint32(24).bool(message.wasFoundedEmpty);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): NewestBackup {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseNewestBackup();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.owner = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 17) {
+              break;
+            }
+
+            message.timeMs = reader.double();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.wasFoundedEmpty = reader.bool();
             continue;
           }
         }
