@@ -33,7 +33,7 @@ settings:
 issuer: {}
 
 s3:
-  # A bucket, or a folder in one. If it is set, each pod copies its backups there every minute.
+  # A bucket, or a folder in one. If it is set, each pod copies its backups there every minute, and the pods begin no empty cluster while it has any.
   bucket: ''
   # A Secret with the key `passphrase`, and with the variables RCLONE_S3_* of deploy/s3/s3.conf.
   secret: ''
@@ -43,9 +43,9 @@ s3:
 
 # Applies only when the data volumes of all pods are empty.
 restore:
-  # `backups` for the backup volume of the pod, `s3` for the bucket, or the path of a snapshot file in the pod.
+  # `backups` for the backup volumes, `s3` for the bucket, or the path of a snapshot file in one pod.
   from: ''
-  # The number of the pod that restores. The others copy its data. `backups` requires it; otherwise 0 stands for pod 1.
+  # The number of the pod that restores. The others copy its data. With `backups`, 0 stands for the pod whose archive ends last; otherwise for pod 1.
   pod: 0
   # `latest`, a time or a revision.
   at: latest
@@ -53,6 +53,8 @@ restore:
   history: ''
   # To go back before an earlier restore: the id of the cluster that it has begun, whose writes are lost.
   discard: ''
+  # Restores a file although the archive beside it has later writes, which are lost.
+  ignoreArchive: false
 
 # A PodMonitor and the alerts for the Prometheus operator, and the dashboard for the sidecar of Grafana.
 monitoring:

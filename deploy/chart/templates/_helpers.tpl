@@ -75,7 +75,13 @@ securityContext:
 {{- if .from }}
 {{- $directory := get (dict "backups" "/var/backups/synod" "s3" "/tmp/downloaded") .from }}
 - {{ printf "--restore-from=%s" (default .from $directory) | quote }}
+{{- /* Only one pod downloads the bucket or gets the file, but each has a backup volume. */}}
+{{- if or (int .pod) (ne .from "backups") }}
 - --restore-on={{ int .pod | default 1 }}
+{{- end }}
+{{- if .ignoreArchive }}
+- --restore-ignore-archive
+{{- end }}
 {{- if $directory }}
 - {{ printf "--restore-at=%v" (ternary .at (int64 .at) (kindIs "string" .at)) | quote }}
 {{- end }}
@@ -121,8 +127,8 @@ subjects:
 {{- with .Values }}
 {{- if ne (empty .s3.bucket) (empty .s3.secret) }}{{ fail "set both s3.bucket and s3.secret" }}{{ end }}
 {{- if and (eq .restore.from "s3") (not .s3.bucket) }}{{ fail "restore.from=s3 needs s3.bucket and s3.secret" }}{{ end }}
-{{- if and (eq .restore.from "backups") (not (int .restore.pod)) }}
-{{- fail "restore.from=backups needs restore.pod; choose the pod whose archive ends last" }}
+{{- if and .restore.ignoreArchive (not (hasPrefix "/" .restore.from)) }}
+{{- fail "restore.ignoreArchive needs the path of a file in restore.from" }}
 {{- end }}
 {{- if and .restore.from (gt (int .restore.pod) (int .members)) }}
 {{- fail "restore.pod must not exceed members; after a restore, remove the values below restore" }}

@@ -80,6 +80,10 @@ spec:
             - { name: TMPDIR, value: /tmp }
             - { name: SYNOD_ENDPOINTS, value: 'localhost:7101' }
             {{- include "synod.clientVariables" . | nindent 12 }}
+            {{- if .Values.s3.bucket }}
+            # The container s3 writes this file. The image of release 0.8.0 ignores the variable, but would reject the flag.
+            - { name: SYNOD_OFFSITE_REPORT, value: /tmp/s3-report }
+            {{- end }}
           ports:
             - { name: client, containerPort: 7101 }
             - { name: peer, containerPort: 7201 }
@@ -134,6 +138,11 @@ spec:
             - |
               s3() { sh /etc/synod/synod-s3 "$@"; }
               while true; do
+                s3 upload /var/backups/synod
+                # The pods begin an empty cluster only if this report is empty.
+                if ! s3 empty 2> /tmp/s3-errors; then
+                  echo "$(tail -n 1 /tmp/s3-errors). Restore with restore.from=s3, or give s3.bucket an empty bucket or folder that the pods can read"
+                fi > /tmp/s3-report.new && mv /tmp/s3-report.new /tmp/s3-report
                 {{- if eq $.Values.restore.from "s3" }}
                 # The replica decides whether it restores. It waits for the complete directory.
                 if [ "$POD_INDEX" = {{ int $.Values.restore.pod | default 1 }} ] && [ ! -e /tmp/downloaded ] &&
@@ -141,7 +150,6 @@ spec:
                   rm -rf /tmp/downloading && s3 download /tmp/downloading && mv /tmp/downloading /tmp/downloaded
                 fi
                 {{- end }}
-                s3 upload /var/backups/synod
                 sleep 60
               done
           envFrom:

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { existsSync } from 'node:fs';
-import { copyFile, mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
+import { copyFile, mkdir, readFile, writeFile } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { parse, parseAllDocuments } from 'yaml';
 import { defaultTrailBytes, version } from '../../../../src/bootstrap/defaults.js';
@@ -17,6 +17,7 @@ import { kubeadm, nodeAddress, startApiServer } from './control-plane.js';
 interface Container {
   readonly args: string[];
   readonly command: string[];
+  readonly env: { readonly name: string; readonly value?: string }[];
 }
 
 interface Rendered {
@@ -95,6 +96,18 @@ describe('the Helm chart', () => {
     expect(stdout).to.include('--restore-at=330129363281921"').and.include(':1000000}');
   });
 
+  it('names the pod that restores only if one is given, or has the file or the download', async () => {
+    const flagsOf = async (values: string) =>
+      (await argumentsOf(values)).filter((word) => /^--restore-(on|ignore)/.test(word));
+    expect(await flagsOf('restore.from=backups')).to.deep.equal([]);
+    expect(await flagsOf('restore.from=backups,restore.pod=3')).to.deep.equal(['--restore-on=3']);
+    expect(await flagsOf('restore.from=s3,s3.bucket=b,s3.secret=s')).to.deep.equal(['--restore-on=1']);
+    expect(await flagsOf('restore.from=/tmp/file,restore.ignoreArchive=true')).to.deep.equal([
+      '--restore-on=1',
+      '--restore-ignore-archive',
+    ]);
+  });
+
   it('has room for the backups of a store at its quota, for the next one and for the trail', async () => {
     const { storage, settings } = parse(await readFile(`${chart}/values.yaml`, 'utf8')) as Values;
     const quotaGiB = Number.parseInt(storage.data.size) / 5;
@@ -116,7 +129,7 @@ describe('the Helm chart', () => {
     'restore.from=s3': 'needs s3.bucket',
     'restore.from=backup': 'from',
     'restore.pod=2': 'needs restore.from',
-    'restore.from=backups': 'needs restore.pod',
+    'restore.from=backups,restore.ignoreArchive=true': 'needs the path of a file',
     'restore.from=backups,restore.pod=4': 'must not exceed',
     'restore.from=/tmp/file,restore.at=14:05': 'only one moment',
   }))
@@ -140,7 +153,7 @@ describe('the Helm chart', () => {
     expect(await rendered(withOperators, 'Job')).to.deep.equal([]);
   });
 
-  it('has a container that copies the backups to S3, and fetches them for a restore', async () => {
+  it('has a container that copies the backups to S3, reports whether there are any, and fetches them for a restore', async () => {
     const root = join(directory.path, 's3');
     const moved = (text: string, pod: string) =>
       text.replaceAll(/(?<=[ =])\/(?=etc|var|tmp)/g, `${root}/${pod}/`);
@@ -152,16 +165,18 @@ describe('the Helm chart', () => {
     });
     await bucket.printed('stderr', /Starting s3 server/);
     const [{ data }] = (await rendered(everything, 'ConfigMap')) as [Rendered];
-    const { command } = (await podOf(everything)).spec.containers[1]!;
+    const [{ env }, { command }] = (await podOf(everything)).spec.containers as [Container, Container];
+    const report = env.find(({ name }) => name === 'SYNOD_OFFSITE_REPORT')?.value;
+    expect(report).to.be.a('string');
     const backup = 'synod-c-1-2027-01-01T000000.000Z.db';
 
     async function startContainer(pod: string, files: Record<string, string>): Promise<TestProcess> {
       const mounted = {
-        ...files,
         'tmp/.keep': '',
         'etc/synod/synod-s3': data['synod-s3']!,
         'etc/synod/s3.conf': moved(data['s3.conf']!, pod),
         'etc/synod-s3/passphrase': 'secret',
+        ...files,
       };
       for (const [name, content] of Object.entries(mounted)) {
         await mkdir(dirname(join(root, pod, name)), { recursive: true });
@@ -181,14 +196,20 @@ describe('the Helm chart', () => {
       );
     }
 
-    const containers = [await startContainer('1', { [`var/backups/synod/${backup}`]: 'content' })];
+    const containers: TestProcess[] = [];
+    async function reportOf(pod: string, files: Record<string, string> = {}): Promise<string> {
+      const container = await startContainer(pod, files);
+      containers.push(container);
+      await container.until('it has reported', () => existsSync(join(root, pod, report!)));
+      return readFile(join(root, pod, report!), 'utf8');
+    }
+
     try {
-      await containers[0]!.until(
-        'it has uploaded',
-        async () => (await readdir(join(root, 'buckets/b'))).length > 0,
-      );
-      containers.push(await startContainer('2', {}));
-      await containers[1]!.until('it has downloaded', () => existsSync(join(root, '2/tmp/downloaded')));
+      expect(await reportOf('3')).to.equal('');
+      expect(await reportOf('1', { [`var/backups/synod/${backup}`]: 'content' })).to.include('b has backups');
+      expect(await reportOf('4', { 'etc/synod-s3/passphrase': 'wrong' })).to.include('decrypts no backup');
+      expect(await reportOf('2')).to.include('restore.from=s3');
+      await containers.at(-1)!.until('it has downloaded', () => existsSync(join(root, '2/tmp/downloaded')));
       expect(await readFile(join(root, '2/tmp/downloaded', backup), 'utf8')).to.equal('content');
       expect(existsSync(join(root, '1/tmp/downloaded'))).to.equal(false);
     } finally {
