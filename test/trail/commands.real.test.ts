@@ -387,39 +387,73 @@ describe('the flags of the trail', () => {
 });
 
 describe('a cluster whose archiving replica has a wrong clock', () => {
-  for (const shiftMs of [-4000, 4000])
-    it(`refuses a time if the archive is ${shiftMs} ms from the trail`, async () => {
-      const environment: Record<string, string> = {};
-      const cluster = await flaggedCluster([], environment);
-      try {
-        const archive = join(cluster.path, 'backups');
-        const at = ['--endpoints', cluster.addresses[1]!];
-        const shift = `const { now } = Date; Date.now = () => now() + ${shiftMs};`;
-        environment['NODE_OPTIONS'] = `--import=data:text/javascript,${encodeURIComponent(shift)}`;
-        await cluster.launch(1, ['--backup-dir', archive, '--backup-archive']);
-        delete environment['NODE_OPTIONS'];
-        await Promise.all([
-          cluster.start([2], ['--trail-dir', join(cluster.path, 'trail')]),
-          cluster.start([3]),
-        ]);
-        const write = async (value: string) =>
-          archivedThrough(archive, (await cluster.client(2).put(put('a', value))).header!.revision);
-        await write('first');
-        await sleep(Math.max(0, shiftMs));
-        await write('good');
-        await sleep(2000);
-        const time = await moment();
-        await sleep(2000);
-        await write('bad');
-        await sleep(Math.max(0, -shiftMs));
-        await cluster.client(2).put(put('b', ''));
-        const { exitCode, stderr } = await until('the archive has that time', hangLimitMs, async () => {
-          const result = await runClient(['undo', 'a', '--to', time, '--archive', archive, '--yes', ...at]);
+  interface Setting {
+    readonly shiftMs: number;
+    /** Replica 1 archives. */
+    readonly shifted: readonly number[];
+    readonly hasTrail?: boolean;
+  }
+  type Run = (...words: string[]) => ReturnType<typeof runClient>;
+
+  /** Calls the body with a time at which the key `a` was good. It is bad now. */
+  async function afterMistake(
+    { shiftMs, shifted, hasTrail = false }: Setting,
+    body: (time: string, run: Run) => Promise<void>,
+  ): Promise<void> {
+    const environment: Record<string, string> = {};
+    const cluster = await flaggedCluster([], environment);
+    try {
+      const archive = join(cluster.path, 'backups');
+      const shift = `const { now } = Date; Date.now = () => now() + ${shiftMs};`;
+      const flags = [
+        ['--backup-dir', archive, '--backup-archive'],
+        hasTrail ? ['--trail-dir', join(cluster.path, 'trail')] : [],
+      ];
+      environment['NODE_OPTIONS'] = `--import=data:text/javascript,${encodeURIComponent(shift)}`;
+      for (const id of shifted) await cluster.launch(id, flags[id - 1] ?? []);
+      delete environment['NODE_OPTIONS'];
+      const others = [2, 3].filter((id) => !shifted.includes(id));
+      await Promise.all(others.map((id) => cluster.start([id], flags[id - 1] ?? [])));
+      const write = (value: string) => cluster.client(2).put(put('a', value));
+      await archivedThrough(archive, (await write('first')).header!.revision);
+      await sleep(Math.max(0, shiftMs));
+      await write('good');
+      await sleep(2000);
+      const time = await moment();
+      await sleep(2000);
+      await write('bad');
+      await cluster.client(2).put(put('b', ''));
+      await body(time, (...words) =>
+        until('the archive has that time', hangLimitMs, async () => {
+          const result = await runClient([
+            ...words,
+            '--archive',
+            archive,
+            '--endpoints',
+            cluster.addresses[1]!,
+          ]);
           return result.stderr.includes('does not cover') ? undefined : result;
-        });
+        }),
+      );
+    } finally {
+      await cluster.close();
+    }
+  }
+
+  for (const shiftMs of [-4000, 4000])
+    it(`refuses a time if the archive is ${shiftMs} ms from the trail`, () =>
+      afterMistake({ shiftMs, shifted: [1, 3], hasTrail: true }, async (time, run) => {
+        const { exitCode, stderr } = await run('undo', 'a', '--to', time, '--yes');
         expect([exitCode, stderr.includes('the archive and the trail')], stderr).to.deep.equal([3, true]);
-      } finally {
-        await cluster.close();
-      }
-    });
+      }));
+
+  it('refuses a time without a trail, if most clocks are behind that of the command', () =>
+    afterMistake({ shiftMs: -5000, shifted: [1, 3] }, async (time, run) => {
+      const results = await Promise.all([
+        run('get', 'a', '--at', time),
+        run('undo', 'a', '--to', time, '--yes'),
+      ]);
+      expect(results.map(({ exitCode, stdout }) => `${exitCode} ${stdout}`)).to.deep.equal(['3 ', '3 ']);
+      for (const { stderr } of results) expect(stderr).to.match(/archive is about \d+ s behind/);
+    }));
 });

@@ -9,6 +9,7 @@ import { checkArgument, invalidInput } from '../keys/input.js';
 import { refused } from '../shards/calls.js';
 import { fileFailure } from '../snapshot/commands.js';
 import type { Terminal } from '../terminal.js';
+import { checkArchiveClock } from './archive-clock.js';
 import { spanOfKeyAt } from './key-at-time.js';
 import { findMoment, openArchive } from './moment.js';
 import { readPast, type PastFlags } from './undo-source.js';
@@ -23,11 +24,12 @@ async function pastState(key: string, flags: PastFlags, terminal: Terminal): Pro
   const { to, archive, history } = flags;
   // A named history needs no cluster, which may be down.
   if (archive !== undefined && history !== undefined) {
-    const { file } = await findMoment(await openArchive(archive), to, { history });
+    const moment = await findMoment(await openArchive(archive), to, { history });
+    if ('timeMs' in to) await checkArchiveClock(archive, moment, terminal.interrupted);
     const binaryKey = binaryOf(key);
     const selected = (change: KeyState): KeyState | undefined =>
       change.key === binaryKey ? change : undefined;
-    return firstOf(savedStates(file, selected, terminal.interrupted));
+    return firstOf(savedStates(moment.file, selected, terminal.interrupted));
   }
   const span =
     'timeMs' in to && archive === undefined ? await spanOfKeyAt(key, to.timeMs, flags, terminal) : undefined;

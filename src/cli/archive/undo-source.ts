@@ -9,6 +9,7 @@ import { refused } from '../shards/calls.js';
 import type { Terminal } from '../terminal.js';
 import { savedStates, type KeyState, type States } from '../../backup/key-states.js';
 import { isTerminating, namespaceKey } from '../../backup/undo/kubernetes.js';
+import { checkArchiveClock } from './archive-clock.js';
 import { chooseSource, isLive, liveHistory, type Source } from './live-history.js';
 import { momentText } from './moment.js';
 import { presentRevision } from './present.js';
@@ -116,8 +117,9 @@ export async function readPast(selection: Selection, context: Context): Promise<
   const live = await liveHistory(flags, terminal);
   const source = await chooseSource({ to, archive, history, live, present, isKept }, terminal);
   const { revision, moment } = source;
-  if ('timeMs' in to && moment !== undefined) {
+  if ('timeMs' in to && moment !== undefined && archive !== undefined) {
     if (isLive(moment.history, live)) await checkArchivedTime(to.timeMs, revision, flags, terminal);
+    await checkArchiveClock(archive, moment, terminal.interrupted);
     if (!flags.json) terminal.note(`that time is ${momentText(moment)}`);
   }
   const selected = (change: KeyState): KeyState | undefined =>
