@@ -146,6 +146,8 @@ writeCodeCache(resolve(outfile));
 /** A server runs faster from one script, and must not need further files after its installation was replaced. */
 const choiceOf = (commands) => `
 const [, program, command, ...rest] = process.argv;
+// A command that waits for a lock can share its output with the job of the holder.
+if (command === 'lock' || command === 'elect') keepOutputBlocking();
 const isClient = ${JSON.stringify(commands)}.includes(command);
 const readsPast = command === 'get' && rest.some((word) => /^--(at|rev)(=|$)/.test(word));
 const needsServer = /\\/etcd(utl)?$/.test(program) || readsPast || (command === 'member' && rest.includes('salvage'));
@@ -153,6 +155,7 @@ const firstChunk = isClient && !needsServer ? '${firstChunk}' : undefined;
 // grpc-js formats the stack of each failed call, and a command prints only the top frame.
 if (firstChunk !== undefined) Error.stackTraceLimit = 1;`;
 const launcher = `#!/usr/bin/env node
+import { keepOutputBlocking } from './build/src/nodejs/blocking-output.js';
 import { runBundle } from './build/src/nodejs/code-cache.js';
 
 ${hasChunks ? choiceOf(await clientCommands()) : 'const firstChunk = undefined;'}

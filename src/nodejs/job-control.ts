@@ -2,14 +2,16 @@
  * The job control of POSIX. Node.js can give a child its own process group only together with its own session, in which the child has
  * no terminal. The constants are equal on Linux and macOS.
  */
-import { openSync } from 'node:fs';
+import { closeSync, openSync } from 'node:fs';
 import { constants } from 'node:os';
 import { getSystemErrorName } from 'node:util';
+import { fromBinaryString } from '../runtime/bytes.js';
 import { hasCode } from '../runtime/errors.js';
+import type { Inheritance } from './inheritance.js';
 import { libcFunction } from './libc.js';
 
-/** POSIX_SPAWN_SETPGROUP and POSIX_SPAWN_SETSIGDEF. */
-const spawnFlags = 2 | 4;
+/** POSIX_SPAWN_SETPGROUP, POSIX_SPAWN_SETSIGDEF and POSIX_SPAWN_SETSIGMASK. */
+const spawnFlags = 2 | 4 | 8;
 /** WNOHANG and WUNTRACED. */
 const waitFlags = 1 | 2;
 const ignoreSignal = 1;
@@ -18,35 +20,63 @@ const setChildSubreaper = 36;
 /** Room for a type whose size only the C library knows. */
 const opaque = (): BigInt64Array => new BigInt64Array(128);
 
+function ignore(signal: number): void {
+  libcFunction('intptr_t signal(int, intptr_t)')(signal, ignoreSignal);
+}
+
+/** Clears the flag that closes a descriptor on exec. `fcntl` is variadic, which some systems call differently. */
+function keepOnExec(descriptor: number): void {
+  const copy = libcFunction('int dup(int)')(descriptor);
+  libcFunction('int dup2(int, int)')(copy, descriptor);
+  closeSync(copy);
+}
+
+/** A program can only inherit that a signal is ignored, so this process ignores those signals from now on. */
+function attributesFor({ ignoredSignals, blockedSignals }: Inheritance): BigInt64Array {
+  // `sigfillset` leaves out the signals of the C library, which glibc would then have the program ignore.
+  const defaults = opaque().fill(-1n);
+  // A process that ignores SIGCHLD gets no exit codes.
+  for (const signal of ignoredSignals.filter((each) => each !== constants.signals.SIGCHLD)) {
+    ignore(signal);
+    libcFunction('int sigdelset(void *, int)')(defaults, signal);
+  }
+  const mask = opaque();
+  for (const signal of blockedSignals) libcFunction('int sigaddset(void *, int)')(mask, signal);
+  const attributes = opaque();
+  libcFunction('int posix_spawnattr_init(void *)')(attributes);
+  libcFunction('int posix_spawnattr_setsigdefault(void *, void *)')(attributes, defaults);
+  libcFunction('int posix_spawnattr_setsigmask(void *, void *)')(attributes, mask);
+  libcFunction('int posix_spawnattr_setflags(void *, short)')(attributes, spawnFlags);
+  return attributes;
+}
+
+/** A list of C strings with the bytes of binary strings, which need not be UTF-8. It is never freed. */
+function stringList(texts: readonly string[]): BigInt64Array {
+  const addresses = texts.map((text) =>
+    libcFunction('intptr_t strdup(void *)')(fromBinaryString(`${text}\0`)),
+  );
+  return BigInt64Array.from([...addresses, 0], (address) => BigInt(address));
+}
+
 /**
- * Starts a program as the leader of a new process group, with the given descriptors as its standard streams. Returns its process id.
- * Only `changedChildren` reports its end.
+ * Starts a program as the leader of a new process group, with the standard streams of this process. Returns its process id. Only
+ * `changedChildren` reports its end.
+ * @param inherited its descriptors must be open in this process
  * @throws Error
  */
-export function spawnGroup(
-  words: readonly string[],
-  environment: readonly string[],
-  streams: readonly number[],
-): number {
-  const attributes = opaque();
-  const allSignals = opaque();
-  libcFunction('int sigfillset(void *)')(allSignals);
-  libcFunction('int posix_spawnattr_init(void *)')(attributes);
-  libcFunction('int posix_spawnattr_setsigdefault(void *, void *)')(attributes, allSignals);
-  libcFunction('int posix_spawnattr_setflags(void *, short)')(attributes, spawnFlags);
-  const actions = opaque();
-  libcFunction('int posix_spawn_file_actions_init(void *)')(actions);
-  for (const [target, source] of streams.entries())
-    libcFunction('int posix_spawn_file_actions_adddup2(void *, int, int)')(actions, source, target);
+export function spawnGroup(words: readonly string[], inherited: Inheritance): number {
+  for (const descriptor of [0, 1, 2, ...inherited.descriptors]) keepOnExec(descriptor);
   const pid = new Int32Array(1);
   const spawn = libcFunction(
-    'int posix_spawnp(void *, const char *, void *, void *, const char **, const char **)',
+    'int posix_spawnp(void *, const char *, intptr_t, void *, const char **, void *)',
   );
   const [program = ''] = words;
-  const errno = spawn(pid, program, actions, attributes, [...words, null], [...environment, null]);
+  const noActions = 0;
+  const environment = stringList(inherited.environment);
+  const errno = spawn(pid, program, noActions, attributesFor(inherited), [...words, null], environment);
   // Like `execvp`, leave a script without `#!` to the shell.
   if (errno === constants.errno.ENOEXEC && program !== '/bin/sh')
-    return spawnGroup(['/bin/sh', '-c', '"$@"', 'sh', ...words], environment, streams);
+    return spawnGroup(['/bin/sh', '-c', '"$@"', 'sh', ...words], inherited);
   const [started = 0] = pid;
   if (errno !== 0) throw new Error(`spawn ${program} ${getSystemErrorName(-errno)}`);
   return started;
@@ -118,7 +148,7 @@ export class ControllingTerminal {
       return undefined;
     }
     // Otherwise a process in the background is stopped when it changes the foreground.
-    libcFunction('intptr_t signal(int, intptr_t)')(constants.signals.SIGTTOU, ignoreSignal);
+    ignore(constants.signals.SIGTTOU);
     return new ControllingTerminal(descriptor);
   }
 

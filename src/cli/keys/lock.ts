@@ -26,6 +26,14 @@ function checkWholeProgram(commandLine: readonly string[], { parent }: Command):
     );
 }
 
+/** Node.js has already replaced the invalid bytes, so the program could get the name of another file. @throws CommandFailure */
+function checkText(commandLine: readonly string[]): void {
+  if (commandLine.some((word) => word.includes('\uFFFD')))
+    throw wrongUsage(
+      'an argument of the program is not valid UTF-8, or contains U+FFFD; pass it in a variable, or put the command into a script',
+    );
+}
+
 /** Waits for a lock, and runs a program with it. Returns the exit code of the program. @throws CommandFailure */
 export async function electCommand(
   name: string,
@@ -36,6 +44,7 @@ export async function electCommand(
   command: Command,
 ): Promise<ExitCode> {
   checkWholeProgram(commandLine, command);
+  checkText(commandLine);
   return call('lock', flags, terminal, async (clerk, { signal }) => {
     const locking = clerk.lock(name, { value, ttlSeconds: flags.ttl, ...(signal && { signal }) });
     const lock = await waitWithWarning(locking, flags, terminal);

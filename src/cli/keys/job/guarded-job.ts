@@ -18,7 +18,7 @@ import {
   spawnGroup,
   type ChildChange,
 } from '../../../nodejs/job-control.js';
-import { jobStreams, machineMs, type FromGuard, type JobStart } from './messages.js';
+import { machineMs, type FromGuard, type JobStart } from './messages.js';
 
 /** The parts of the time to live that are left at SIGTERM and at SIGKILL. A renewal is due when two thirds are left. */
 const leftAtTermination = 1 / 4;
@@ -46,7 +46,7 @@ export class GuardedJob {
 
   /** Starts the program. @throws Error */
   constructor(
-    { words, environment, ttlMs, heldUntilMs }: JobStart,
+    { words, inherited, ttlMs, heldUntilMs }: JobStart,
     private readonly report: (message: FromGuard) => void,
   ) {
     this.#ttlMs = ttlMs;
@@ -54,7 +54,7 @@ export class GuardedJob {
     // A script or a pipeline shares the group of the command, and keeps the terminal until the job asks for it.
     this.#usesTerminal = this.#commandGroup === process.ppid && isatty(0) && isatty(1);
     adoptOrphans();
-    this.#group = spawnGroup(words, environment, jobStreams);
+    this.#group = spawnGroup(words, inherited);
     report({ kind: 'started', group: this.#group });
     this.#continue();
   }

@@ -1,4 +1,5 @@
 /** The messages between `synod lock` and the guard of its job. */
+import type { Inheritance } from '../../../nodejs/inheritance.js';
 
 /** The monotonic clock of the machine. A duration would be outdated by the time that a stalled process reads it. */
 export const machineMs = (): number => Number(process.hrtime.bigint() / 1_000_000n);
@@ -6,14 +7,11 @@ export const machineMs = (): number => Number(process.hrtime.bigint() / 1_000_00
 /** How often the command reports the time of the lock, and the guard checks it. */
 export const checkIntervalMs = (ttlMs: number): number => Math.min(ttlMs / 40, 250);
 
-/** The guard has the standard streams of the command a second time, because Node.js lets no program inherit its own. */
-export const jobStreams = [3, 4, 5];
-
 export interface JobStart {
   readonly kind: 'start';
   readonly words: readonly string[];
-  /** Each as `NAME=VALUE`. */
-  readonly environment: readonly string[];
+  /** The guard has the descriptors under the same numbers. */
+  readonly inherited: Inheritance;
   readonly ttlMs: number;
   /** The `machineMs` until which the lock is certainly held. */
   readonly heldUntilMs: number;

@@ -1,6 +1,8 @@
-import { fork } from 'node:child_process';
+import { fork, type StdioOptions } from 'node:child_process';
+import { isatty } from 'node:tty';
 import type { Lock } from '../../../client/recipes/lock.js';
 import { descendantGroups } from '../../../nodejs/descendants.js';
+import { inheritance, type Inheritance } from '../../../nodejs/inheritance.js';
 import { signalGroup } from '../../../nodejs/job-control.js';
 import { ignoresHangup } from '../../../nodejs/process-defaults.js';
 import { errorMessage } from '../../../runtime/errors.js';
@@ -9,7 +11,7 @@ import type { Terminal } from '../../terminal.js';
 import { checkIntervalMs, machineMs, type FromGuard, type JobEnd, type ToGuard } from './messages.js';
 
 const passedSignals = (): NodeJS.Signals[] => [
-  ...(['SIGTERM', 'SIGINT', 'SIGQUIT', 'SIGCONT', 'SIGWINCH'] as const),
+  ...(['SIGTERM', 'SIGINT', 'SIGQUIT', 'SIGCONT', 'SIGWINCH', 'SIGUSR1', 'SIGUSR2', 'SIGALRM'] as const),
   ...(ignoresHangup() ? [] : (['SIGHUP'] as const)),
 ];
 
@@ -30,6 +32,23 @@ function passSignals(pass: (signal: NodeJS.Signals) => void): () => void {
   };
 }
 
+/** Gives the guard each descriptor under its own number, and the channel under the first that is free. */
+function descriptorsOfGuard({ descriptors }: Inheritance, terminal: Terminal): StdioOptions {
+  const passed = new Set([1, 2, ...descriptors]);
+  // In a script of `synod shell`, standard input has the next commands.
+  if (terminal.sharedClerks === undefined || isatty(0)) passed.add(0);
+  const length = Math.max(...passed) + 2;
+  const stdio = Array.from({ length }, (_, number): number | 'ignore' | 'ipc' =>
+    passed.has(number) ? number : 'ignore',
+  );
+  return stdio.with(stdio.indexOf('ignore', 3), 'ipc');
+}
+
+function withFence(inherited: Inheritance, { fence }: Lock): Inheritance {
+  const others = inherited.environment.filter((variable) => !variable.startsWith('SYNOD_FENCE='));
+  return { ...inherited, environment: [...others, `SYNOD_FENCE=${fence}`] };
+}
+
 /** Runs a program below a guard, and resolves when its whole process group has ended. */
 export async function runJob(
   words: readonly string[],
@@ -37,10 +56,11 @@ export async function runJob(
   ttlMs: number,
   terminal: Terminal,
 ): Promise<JobEnd> {
+  const inherited = withFence(inheritance(), lock);
   const guard = fork(new URL('./guard.js', import.meta.url), {
     execArgv: [],
     env: { ...process.env, NODE_OPTIONS: '' },
-    stdio: [0, 1, 2, 0, 1, 2, 'ipc'],
+    stdio: descriptorsOfGuard(inherited, terminal),
   });
   /** False while a guard that is stopped leaves its channel full. */
   let hasRoom = true;
@@ -49,8 +69,6 @@ export async function runJob(
     hasRoom = guard.send(message, () => (hasRoom = true));
   };
   const heldUntilMs = (): number => machineMs() + lock.remainingMs;
-  const variables = { ...process.env, SYNOD_FENCE: lock.fence };
-  const environment = Object.entries(variables).map(([name, value]) => `${name}=${value}`);
   const { promise, resolve } = Promise.withResolvers<JobEnd>();
   let group: number | undefined;
   const kill = (): void => {
@@ -74,7 +92,7 @@ export async function runJob(
     kill();
     resolve({ kind: 'ended', exitCode: signal === null ? exitCodes.internal : signalExitCode(signal) });
   });
-  send({ kind: 'start', words, environment, ttlMs, heldUntilMs: heldUntilMs() });
+  send({ kind: 'start', words, inherited, ttlMs, heldUntilMs: heldUntilMs() });
   const timer = setInterval(() => {
     if (hasRoom) send({ kind: 'held', heldUntilMs: heldUntilMs() });
   }, checkIntervalMs(ttlMs));
