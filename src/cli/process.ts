@@ -36,7 +36,6 @@ function processTerminal(output: StandardOutput, runsUntilStopped: () => void): 
     runsUntilStopped,
     isInteractive: process.stderr.isTTY,
     isOutputTerminal: process.stdout.isTTY,
-    readInput,
     openInput: () => process.stdin,
     interrupted: interruption.signal,
     parentProcess: parentChannel(),
@@ -48,18 +47,6 @@ function fitNote(line: string): string[] {
   const { isTTY, columns } = process.stderr;
   const hasCommand = /^ |synod \w/.test(line);
   return isTTY && columns > 0 && line.length > columns && !hasCommand ? wrap(line, columns, '  ') : [line];
-}
-
-async function readInput(limitBytes: number): Promise<Uint8Array> {
-  const chunks: Buffer[] = [];
-  let bytes = 0;
-  const input: AsyncIterable<Buffer> = process.stdin;
-  for await (const chunk of input) {
-    bytes += chunk.length;
-    if (bytes > limitBytes) throw new RangeError(`standard input exceeds ${limitBytes} bytes`);
-    chunks.push(chunk);
-  }
-  return Buffer.concat(chunks);
 }
 
 function parentChannel(): ParentProcess | undefined {

@@ -25,12 +25,7 @@ export interface Terminal {
   flush?(signal: AbortSignal, aboveBytes: number): Promise<boolean>;
   /** Declares that a signal is the normal end of this command, which then needs no reader for its last output. */
   runsUntilStopped?(): void;
-  /**
-   * Reads all of standard input.
-   * @throws RangeError if it is longer than `limitBytes`
-   */
-  readInput(limitBytes: number): Promise<Uint8Array>;
-  /** Standard input as a stream. @throws RangeError if it is in use */
+  /** Standard input as a stream. @throws CommandFailure if it is in use */
   openInput(): Readable;
   /** Aborts at the first Ctrl-C or SIGTERM. */
   readonly interrupted: AbortSignal;

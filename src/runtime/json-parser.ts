@@ -56,6 +56,9 @@ const expectations = {
   comma: '","',
 };
 
+/** These bound the memory of one result. The length has room for the base64 of the largest value that a cluster can store. */
+export const jsonLimits = { length: 16 * 2 ** 20, values: 250_000, depth: 64 };
+
 /** Tools of Windows leave byte order marks and Ctrl-Z where they join files. */
 const ignored = new Set([' ', '\t', '\ufeff', '\x1a']);
 const literal = /true|false|null|-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?/y;
@@ -69,6 +72,9 @@ export class JsonParser {
   #expected: keyof typeof expectations = 'value';
   #mayClose = false;
   #line = 1;
+  /** The characters and the values that were read since the last result. */
+  #heldLength = 0;
+  #heldValues = 0;
 
   /**
    * @param splitsArrays yields the elements of an outermost array instead of the array
@@ -79,6 +85,11 @@ export class JsonParser {
     private readonly splitField?: string,
   ) {}
 
+  /** The line that is being read. */
+  get line(): number {
+    return this.#line;
+  }
+
   /** Yields the values that the next line completes. A part of a line must end between tokens. @throws JsonError */
   *push(text: string, endsLine = true): Generator<JsonNode> {
     for (let start = 0; start < text.length;) {
@@ -86,6 +97,8 @@ export class JsonParser {
       start += token.length;
       const node = ignored.has(token) ? undefined : this.#take(token);
       if (node === undefined || !this.#attach(node)) continue;
+      this.#heldLength = 0;
+      this.#heldValues = 0;
       yield this.#path().length === 0 ? node : { ...node, isInField: true };
     }
     if (endsLine) this.#line += 1;
@@ -110,6 +123,8 @@ export class JsonParser {
 
   /** Returns the value that a token completes. */
   #take(token: string): JsonNode | undefined {
+    this.#heldLength += token.length;
+    if (this.#heldLength > jsonLimits.length) throw this.#exceeded(`${jsonLimits.length / 2 ** 20} MiB`);
     const container = this.#open.at(-1);
     if (this.#mayClose && token === container?.closer) return this.#close(container);
     if (this.#expected === 'value' || container === undefined) return this.#beginValue(token);
@@ -125,9 +140,12 @@ export class JsonParser {
 
   #beginValue(token: string): JsonNode | undefined {
     const line = this.#line;
+    this.#heldValues += 1;
+    if (this.#heldValues > jsonLimits.values) throw this.#exceeded(`${jsonLimits.values} values`);
     if (token.startsWith('"')) return { value: this.#stringOf(token), line };
     if (token.length > 1 || /\d/.test(token)) return { value: JSON.parse(token), line };
     if (token !== '{' && token !== '[') throw this.#unexpected(token);
+    if (this.#open.length === jsonLimits.depth) throw this.#exceeded(`${jsonLimits.depth} levels`);
     const isSplit = token === '[' && this.#isAtSplitArray();
     const children = isSplit ? undefined : new Map<PropertyKey, JsonNode>();
     const container: Container = { closer: token === '{' ? '}' : ']', line, children, member: undefined };
@@ -196,6 +214,11 @@ export class JsonParser {
     return this.#error(`${expected} or "${closer}"${opening}`);
   }
 
+  /** Names no field, because the path can be as long as the text. */
+  #exceeded(limit: string): JsonError {
+    return new JsonError(this.#line, [], `the JSON exceeds the limit of ${limit}`);
+  }
+
   #path(): (string | number)[] {
     return this.#open.flatMap(({ member }) => member ?? []);
   }
@@ -208,9 +231,10 @@ export class JsonParser {
 /** Parses a text with exactly one value. @throws JsonError */
 export function parseJson(text: string): JsonNode {
   const parser = new JsonParser();
-  const [first, second] = text.split(/\r\n?|\n/).flatMap((line) => [...parser.push(line)]);
+  const lines = text.matchAll(/([^\r\n]*)(?:\r\n?|\n|$)/g);
+  const [first, second] = lines.flatMap(([, line = '']) => parser.push(line));
+  if (second !== undefined) throw new JsonError(second.line, [], 'expected only one JSON value');
   parser.end();
   if (first === undefined) throw new JsonError(1, [], 'the text is empty');
-  if (second !== undefined) throw new JsonError(second.line, [], 'expected only one JSON value');
   return first;
 }

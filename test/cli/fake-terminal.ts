@@ -32,10 +32,6 @@ export class FakeTerminal implements Terminal {
     this.shown.push(text);
   }
 
-  readInput(): Promise<Uint8Array> {
-    return Promise.resolve(Buffer.from(this.input));
-  }
-
   openInput(): Readable {
     return Readable.from([Buffer.from(this.input)]);
   }

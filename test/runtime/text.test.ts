@@ -1,7 +1,14 @@
 import { expect } from 'chai';
 import * as fc from 'fast-check';
 import { Readable } from 'node:stream';
-import { decodeLineParts, decodeLines, decodeText, decodeUtf8 } from '../../src/runtime/text.js';
+import {
+  decodeLineParts,
+  decodeLines,
+  decodeText,
+  decodeUtf8,
+  LongLineError,
+} from '../../src/runtime/text.js';
+import { rejection } from '../support/rejection.js';
 import { savedForms } from '../support/saved-text.js';
 
 describe('decoded text', () => {
@@ -13,7 +20,7 @@ describe('decoded text', () => {
           bytes.subarray(index * chunkBytes, (index + 1) * chunkBytes),
         );
         const decoded: string[] = [];
-        for await (const line of decodeLines(Readable.from(chunks))) decoded.push(line);
+        for await (const line of decodeLines(Readable.from(chunks), Infinity)) decoded.push(line);
         expect(decoded, `${form} in chunks of ${chunkBytes}`).to.deep.equal(lines);
       }
     }
@@ -27,12 +34,32 @@ describe('decoded text', () => {
           bytes.subarray(index * chunkBytes, (index + 1) * chunkBytes),
         );
         let joined = '';
-        for await (const part of decodeLineParts(Readable.from(chunks), ','))
+        for await (const part of decodeLineParts(Readable.from(chunks), ',', Infinity))
           joined += part.text + (part.endsLine ? '\n' : '|');
         expect(joined.replaceAll('|,', ',').trimEnd(), `${form} in chunks of ${chunkBytes}`).to.equal(
           text.trimEnd(),
         );
       }
+    }
+  });
+
+  it('applies the limit to each part of a line, also if a chunk ends within the mark', async () => {
+    const partsOf = (text: string) =>
+      Array.fromAsync(
+        decodeLineParts(Readable.from(Array.from(Buffer.from(text), (byte) => Buffer.of(byte))), '<>', 8),
+      );
+    expect((await partsOf('abcd<>efgh<>ijkl')).map(({ text }) => text)).to.deep.equal([
+      'abcd',
+      '<>efgh',
+      '<>ijkl',
+    ]);
+    await rejection(partsOf('abcdefghi'), LongLineError);
+  });
+
+  it('keeps a character whole at any place of a long text with other bytes', () => {
+    for (let length = 65_530; length < 65_540; length += 1) {
+      const bytes = Buffer.concat([Buffer.alloc(length, 0xff), Buffer.from('😀')]);
+      expect(decodeUtf8(bytes).slice(length)).to.equal('😀');
     }
   });
 

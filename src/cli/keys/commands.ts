@@ -1,17 +1,24 @@
 import { isUtf8 } from 'node:buffer';
 import type { Bytes, Change, Entry, Keys } from '../../client/store/requests.js';
-import { receiveLimitBytes } from '../../rpc/channel.js';
-import { bufferOf } from '../../runtime/bytes.js';
 import { call, type ClientFlags } from '../client.js';
 import { CommandFailure, exitCodes, type ExitCode } from '../errors.js';
 import { checkPrefix, type EmptyPrefixFlags } from '../flags.js';
 import { printJson, printResult, waitForReader, whenAborted, type Terminal } from '../terminal.js';
 import { conflictFailure, putIfUnchanged } from './conditional-put.js';
-import { checkArgument, invalidInput } from './input.js';
+import {
+  checkArgument,
+  emptyInput,
+  invalidInput,
+  isEmptyValue,
+  readWhole,
+  type EmptyInputFlags,
+} from './input.js';
 import { bytesText, keyField, keyText, valueField } from './output.js';
 import { waitWithWarning } from './waiting.js';
 
-export interface PutFlags extends ClientFlags {
+export interface ValueFlags extends ClientFlags, EmptyInputFlags {}
+
+export interface PutFlags extends ValueFlags {
   readonly lease?: string;
   readonly ifRevision?: number;
 }
@@ -23,7 +30,7 @@ export async function putCommand(
   flags: PutFlags,
   terminal: Terminal,
 ): Promise<ExitCode> {
-  const value = await readValue(key, argument, terminal);
+  const value = await readValue(key, argument, flags, terminal);
   const { lease: leaseId, ifRevision } = flags;
   const result = await call('put', flags, terminal, async (clerk, limits) => {
     if (ifRevision !== undefined)
@@ -40,10 +47,10 @@ export async function putCommand(
 export async function appendCommand(
   key: string,
   value: string,
-  flags: ClientFlags,
+  flags: ValueFlags,
   terminal: Terminal,
 ): Promise<ExitCode> {
-  const text = await readText(key, value, terminal);
+  const text = await readText(key, value, flags, terminal);
   await call('append', flags, terminal, (clerk, limits) => clerk.append(key, text, limits));
   return printResult(terminal, flags, {});
 }
@@ -52,10 +59,10 @@ export async function appendCommand(
 export async function putHashCommand(
   key: string,
   value: string,
-  flags: ClientFlags,
+  flags: ValueFlags,
   terminal: Terminal,
 ): Promise<ExitCode> {
-  const text = await readText(key, value, terminal);
+  const text = await readText(key, value, flags, terminal);
   const previousValue = await call('puthash', flags, terminal, (clerk, limits) =>
     clerk.putHash(key, text, limits),
   );
@@ -75,28 +82,30 @@ export function unlessInterrupted<Input>(input: Promise<Input>, terminal: Termin
 }
 
 /** Returns the argument, or standard input for `-`. Only a value that is not UTF-8 is returned as bytes. @throws CommandFailure */
-async function readValue(key: string, argument: string, terminal: Terminal): Promise<Bytes> {
+async function readValue(
+  key: string,
+  argument: string,
+  flags: ValueFlags,
+  terminal: Terminal,
+): Promise<Bytes> {
   checkArgument(key);
   checkArgument(argument);
   if (argument !== '-') return argument;
-  const bytes = await unlessInterrupted(readInput(terminal), terminal);
-  return isUtf8(bytes) ? bufferOf(bytes).toString() : bytes;
+  const bytes = await unlessInterrupted(readWhole('-', terminal.openInput()), terminal);
+  if (isEmptyValue(bytes) && !flags.allowEmptyInput) throw emptyInput('-');
+  return isUtf8(bytes) ? bytes.toString() : bytes;
 }
 
 /** @throws CommandFailure */
-async function readText(key: string, argument: string, terminal: Terminal): Promise<string> {
-  const value = await readValue(key, argument, terminal);
+async function readText(
+  key: string,
+  argument: string,
+  flags: ValueFlags,
+  terminal: Terminal,
+): Promise<string> {
+  const value = await readValue(key, argument, flags, terminal);
   if (typeof value === 'string') return value;
   throw invalidInput('the value on standard input is not valid UTF-8; only `synod put` takes any bytes');
-}
-
-/** Reads up to the size of a gRPC message. The store checks the limit of a value, and reports it. */
-async function readInput(terminal: Terminal): Promise<Uint8Array> {
-  try {
-    return await terminal.readInput(receiveLimitBytes);
-  } catch (error) {
-    throw error instanceof RangeError ? invalidInput(error.message) : error;
-  }
 }
 
 export interface KeysFlags extends ClientFlags {

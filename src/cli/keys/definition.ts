@@ -34,6 +34,9 @@ const value = new Argument('<value>', 'the value, or - to read it from standard 
 const prefix = new Argument('[prefix]', 'key prefix').default('', 'all keys');
 const leaseId = new Argument('<id>').argParser(withUsageError(parseLease));
 
+export const emptyInputOption = (): Option =>
+  new Option('--allow-empty-input', 'accept empty input, which is usually that of a program that has failed');
+
 const ifRevisionOption = (): Option =>
   valueOption(
     '--if-revision <revision>',
@@ -54,6 +57,7 @@ export const keyDefinitions = (): CommandDefinition[] => [
         parseLease,
       ),
       ifRevisionOption(),
+      emptyInputOption(),
     ],
     example: 'synod put greeting hello',
     load: async () => (await commands()).putCommand,
@@ -62,7 +66,7 @@ export const keyDefinitions = (): CommandDefinition[] => [
     name: 'append',
     description: 'append to the value of a key',
     arguments: [key, value],
-    options: clientOptions(),
+    options: [...clientOptions(), emptyInputOption()],
     example: "synod append greeting ', world'",
     load: async () => (await commands()).appendCommand,
   },
@@ -71,7 +75,7 @@ export const keyDefinitions = (): CommandDefinition[] => [
     description:
       'set a key to the 32-bit FNV-1a hash of its previous and new values; print the previous value',
     arguments: [key, value],
-    options: clientOptions(),
+    options: [...clientOptions(), emptyInputOption()],
     example: 'synod puthash chain link',
     load: async () => (await commands()).putHashCommand,
   },
@@ -179,6 +183,7 @@ export const copyDefinitions = (): CommandDefinition[] => [
         'what to do with keys that have a lease in the file or in the cluster; by default they are refused',
       ).choices(['skip', 'permanent']),
       new Option('--drop-consul-flags', 'also load keys of Consul that have flags, which Synod cannot store'),
+      emptyInputOption(),
     ],
     notes: `
 Input:

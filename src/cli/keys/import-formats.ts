@@ -4,7 +4,7 @@
  */
 import { z } from 'zod';
 import { isRecord } from '../../client/checks.js';
-import { JsonError, JsonParser, type JsonNode } from '../../runtime/json-parser.js';
+import { JsonError, jsonLimits, JsonParser, type JsonNode } from '../../runtime/json-parser.js';
 import type { LinePart } from '../../runtime/text.js';
 import { checked } from './input-schema.js';
 
@@ -25,8 +25,8 @@ export interface InputEntry {
   readonly place: Place;
 }
 
-/** Separates the entries in the one line of a dump of etcd. No string of JSON can contain it, because of its quotes. */
-export const entrySeparator = ',{"key":"';
+/** Begins each entry in the one line of a dump or an array. No string of JSON can contain it, because of its quotes. */
+export const entryStart = '{"key":';
 
 export const expectedFormats =
   'expected the unchanged output of `synod export`, `etcdctl get -w json` or `consul kv export`';
@@ -92,7 +92,9 @@ const ConsulEntry = z.strictObject(
 const leasedKey =
   'the key had a lease, as a lock has, and would never expire; add --leased-keys skip, or --leased-keys permanent';
 const withoutValues =
-  'no key has a value, as after `etcdctl get --keys-only`; if they are all empty, add "value":"" to one of them';
+  'no key so far has a value, as after `etcdctl get --keys-only`; if they are all empty, add "value":"" to the first';
+const withheldLimit = 100_000;
+const withheldLimitBytes = jsonLimits.length;
 
 const decoded = (base64: string): Buffer => Buffer.from(base64, 'base64');
 
@@ -102,11 +104,17 @@ export class EntryReader {
   #etcdCount = 0;
   /** The entries of a dump of etcd wait here until one has a value, because a list of keys alone would empty all values. */
   #withheld: InputEntry[] | undefined = [];
+  #withheldBytes = 0;
   #line = 0;
   /** The partition and the namespace of the entries of Consul so far. */
   #consulScope: string | undefined;
 
   constructor(private readonly flags: FormatFlags) {}
+
+  /** The line that is being read. */
+  get line(): number {
+    return this.#parser.line;
+  }
 
   /** Yields the entries that the next part of the input completes. @throws JsonError */
   *push({ text, endsLine }: LinePart): Generator<InputEntry> {
@@ -126,7 +134,12 @@ export class EntryReader {
 
   /** @throws JsonError */
   end(): void {
-    this.#parser.end();
+    try {
+      this.#parser.end();
+    } catch (error) {
+      if (!(error instanceof JsonError)) throw error;
+      throw new JsonError(error.line, [], `${error.problem}, so it was cut short; export again`);
+    }
     this.#endDump();
   }
 
@@ -156,12 +169,20 @@ export class EntryReader {
     if (Number(lease) !== 0 && this.#skipsLeased(path)) return;
     const entry = { key: decoded(key), value: decoded(value ?? ''), place };
     if (this.#withheld === undefined) yield entry;
-    else this.#withheld.push(entry);
+    else this.#withhold(entry, this.#withheld);
+  }
+
+  #withhold(entry: InputEntry, withheld: InputEntry[]): void {
+    withheld.push(entry);
+    this.#withheldBytes += entry.key.length;
+    if (withheld.length > withheldLimit || this.#withheldBytes > withheldLimitBytes)
+      throw this.#error(withoutValues);
   }
 
   #endDump(): void {
     if (this.#withheld !== undefined && this.#withheld.length > 0) throw this.#error(withoutValues);
     this.#withheld = [];
+    this.#withheldBytes = 0;
   }
 
   #ofConsul(node: JsonNode): InputEntry {

@@ -1,75 +1,32 @@
-import { createReadStream } from 'node:fs';
-import { stat } from 'node:fs/promises';
-import { addAbortSignal, type Readable } from 'node:stream';
-import { setImmediate } from 'node:timers/promises';
+import type { CallLimits } from '../../client/calls/retry-loop.js';
+import type { Clerk } from '../../client/clerk.js';
 import { ClerkError } from '../../client/errors.js';
-import type { Step } from '../../client/store/requests.js';
+import type { Step, Transaction } from '../../client/store/requests.js';
 import { toBinaryString } from '../../runtime/bytes.js';
-import { JsonError } from '../../runtime/json-parser.js';
-import { decodeLineParts } from '../../runtime/text.js';
 import { call, clerkFailure, targetOf, type ClientFlags } from '../client.js';
 import { CommandFailure, type ExitCode, type FailureDetails } from '../errors.js';
 import { counted } from '../format.js';
 import { printResult, Progress, type Terminal } from '../terminal.js';
 import { progressIntervalMs } from './export.js';
-import {
-  EntryReader,
-  entrySeparator,
-  expectedFormats,
-  type FormatFlags,
-  type InputEntry,
-  type Place,
-} from './import-formats.js';
-import { inputName, invalidInput, unreadable } from './input.js';
+import type { InputEntry, Place } from './import-formats.js';
+import { readEntries, sourceOf, type SourceFlags } from './import-source.js';
+import { invalidInput } from './input.js';
 
-interface ImportFlags extends ClientFlags, FormatFlags {}
-
-/** The input can be one line, and no signal or timer would be handled until its end. */
-const entriesPerTurn = 1000;
-
-/** Reads a sequence or an array of objects. @throws CommandFailure */
-async function* readEntries(
-  path: string,
-  open: () => Readable,
-  flags: ImportFlags,
-  interrupted: AbortSignal,
-): AsyncGenerator<InputEntry> {
-  const reader = new EntryReader(flags);
-  let count = 0;
-  let hasJson = false;
-  try {
-    for await (const part of decodeLineParts(addAbortSignal(interrupted, open()), entrySeparator)) {
-      hasJson ||= /^\s*[[{]/.test(part.text);
-      for (const entry of reader.push(part)) {
-        yield entry;
-        count += 1;
-        if (count % entriesPerTurn === 0) await setImmediate(undefined, { signal: interrupted });
-      }
-    }
-    reader.end();
-  } catch (error) {
-    if (interrupted.aborted) throw new CommandFailure({ kind: 'interrupted', message: 'interrupted' });
-    if (!(error instanceof JsonError)) throw unreadable(path, error);
-    const advice = hasJson ? '' : `; ${expectedFormats}`;
-    throw invalidInput(`line ${error.line} of ${inputName(path)} is invalid: ${error.problem}${advice}`);
-  }
-}
+interface ImportFlags extends ClientFlags, SourceFlags {}
 
 /** Limits of a transaction. */
 const batchLimitEntries = 100;
 const batchLimitBytes = 512 * 1024;
 
-interface Put {
-  readonly step: Step;
-  readonly place: Place;
-}
+type Batch = readonly InputEntry[];
 
-type Batch = readonly Put[];
+const putOf = ({ key, value }: InputEntry): Step => ({ put: key.toString(), binaryKey: key, value });
 
 async function* batchesOf(entries: AsyncIterable<InputEntry>): AsyncGenerator<Batch> {
-  const puts = new Map<string, Put>();
+  const puts = new Map<string, InputEntry>();
   let bytes = 0;
-  for await (const { key, value, place } of entries) {
+  for await (const entry of entries) {
+    const { key, value } = entry;
     const name = toBinaryString(key);
     const entryBytes = key.length + value.length;
     const isFull = puts.size >= batchLimitEntries || bytes + entryBytes > batchLimitBytes;
@@ -79,7 +36,7 @@ async function* batchesOf(entries: AsyncIterable<InputEntry>): AsyncGenerator<Ba
       puts.clear();
       bytes = 0;
     }
-    puts.set(name, { step: { put: key.toString(), binaryKey: key, value }, place });
+    puts.set(name, entry);
     bytes += entryBytes;
   }
   if (puts.size > 0) yield [...puts.values()];
@@ -110,13 +67,52 @@ async function putBatch(
   return count;
 }
 
+const isRefusal = (error: unknown, text: RegExp): boolean =>
+  error instanceof ClerkError && error.kind === 'refused' && text.test(error.message);
+
+const isTooLarge = (error: unknown): boolean => isRefusal(error, /too large|larger than/);
+
+/** A cluster can have lower limits than those of a batch. With shards, a transaction may use only keys of one unit. */
+const needsSmallerBatch = (error: unknown): boolean =>
+  isTooLarge(error) ||
+  isRefusal(error, /too many operations/) ||
+  (error instanceof ClerkError && error.reason === 'SEVERAL_UNITS');
+
+function tooLarge({ key, value, place }: InputEntry): CommandFailure {
+  const size = `the key and the value of ${placeText(place)} have ${key.length + value.length} bytes`;
+  const message = `${size}, which is too large for the --max-request-bytes of the cluster`;
+  return new CommandFailure({ kind: 'refused', message, reason: 'REQUEST_TOO_LARGE' });
+}
+
+/** The condition on the lease repeats the key. */
+const requestBytesOf = ({ key, value }: InputEntry, { leasedKeys }: ImportFlags): number =>
+  (leasedKeys === 'permanent' ? 1 : 2) * key.length + value.length;
+
+/** An entry of this size fits the lowest limit that a cluster can have. */
+const smallEntryBytes = 512;
+
+/** No call returns the limit of a request, so this sends a transaction of the size of the put, in which the put cannot run. @throws ClerkError, CommandFailure */
+async function checkSize(
+  entry: InputEntry,
+  flags: ImportFlags,
+  clerk: Clerk,
+  limits: CallLimits,
+): Promise<void> {
+  if (requestBytesOf(entry, flags) <= smallEntryBytes) return;
+  const never = { key: entry.key.toString(), binaryKey: entry.key, version: 0, operator: '<' } as const;
+  const puts = [putOf(entry)];
+  const trial: Transaction =
+    flags.leasedKeys === 'permanent' ? { then: [], else: puts } : { if: [never], then: puts };
+  await clerk.transaction(trial, limits).catch((error: unknown) => {
+    throw isTooLarge(error) ? tooLarge(entry) : error;
+  });
+}
+
 /** Puts the entries of a file, or for `-` those on standard input. @throws CommandFailure */
 export async function importCommand(path: string, flags: ImportFlags, terminal: Terminal): Promise<ExitCode> {
-  // Opening a file that `stat` cannot find reports the cause.
-  const isFile = path !== '-' && (await stat(path).catch(() => undefined))?.isFile() === true;
-  const open = () =>
-    path === '-' ? terminal.openInput() : createReadStream(path, isFile ? { start: 0 } : {});
-  const entries = () => readEntries(path, open, flags, terminal.interrupted);
+  const source = sourceOf(path, terminal);
+  const { isFile } = source;
+  const entries = () => readEntries(source, flags, terminal.interrupted);
   let isChecking = isFile;
   let total = 0;
   let imported = 0;
@@ -128,27 +124,37 @@ export async function importCommand(path: string, flags: ImportFlags, terminal: 
   }, progressIntervalMs);
   await call('import', flags, terminal, async (clerk, limits) => {
     const importBatch = async (batch: Batch): Promise<void> => {
-      const puts = batch.map(({ step }) => step);
+      const puts = batch.map(putOf);
       try {
         const count = await putBatch(puts, flags, (then) => clerk.transaction({ then }, limits));
         if (count === undefined) throw invalidInput(leasedInCluster(batch));
         imported += count;
         lastPlace = batch.at(-1)?.place ?? lastPlace;
       } catch (error) {
-        // With shards, a transaction may use only keys of one unit.
-        if (!(error instanceof ClerkError) || error.reason !== 'SEVERAL_UNITS' || batch.length === 1)
-          throw error;
+        const [first, second] = batch;
+        if (first !== undefined && second === undefined) throw isTooLarge(error) ? tooLarge(first) : error;
+        if (!needsSmallerBatch(error)) throw error;
         const half = Math.ceil(batch.length / 2);
         await importBatch(batch.slice(0, half));
         await importBatch(batch.slice(half));
       }
     };
+    const checkFile = async (): Promise<void> => {
+      let largest: InputEntry | undefined;
+      for await (const entry of entries()) {
+        total += 1;
+        if (largest === undefined || requestBytesOf(entry, flags) > requestBytesOf(largest, flags))
+          largest = entry;
+      }
+      if (largest !== undefined) await checkSize(largest, flags, clerk, limits);
+    };
     try {
-      if (isFile) for await (const _ of entries()) total += 1;
+      if (isFile) await checkFile();
       isChecking = false;
       for await (const batch of batchesOf(entries())) await importBatch(batch);
     } catch (error) {
-      throw importFailure(causeOf(error, flags), imported, lastPlace);
+      const cause = causeOf(error, flags);
+      throw importFailure(isChecking ? { ...cause, outcome: 'not-executed' } : cause, imported, lastPlace);
     }
   }).finally(() => progress.end());
   return printResult(terminal, flags, { imported }, `${imported}\n`);

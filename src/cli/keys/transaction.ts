@@ -1,16 +1,14 @@
-import { readFile } from 'node:fs/promises';
 import { z } from 'zod';
 import * as check from '../../client/arguments.js';
 import type { Comparison, Condition, Keys, Transaction } from '../../client/store/requests.js';
-import { receiveLimitBytes } from '../../rpc/channel.js';
-import { JsonError, parseJson } from '../../runtime/json-parser.js';
+import { JsonError, parseJson, type JsonNode } from '../../runtime/json-parser.js';
 import { decodeText } from '../../runtime/text.js';
 import { call, type ClientFlags } from '../client.js';
 import { exitCodes, type ExitCode } from '../errors.js';
 import { printJson, type Terminal } from '../terminal.js';
 import { allKeys, entryToJson, unlessInterrupted } from './commands.js';
 import { acceptedByClerk, checked } from './input-schema.js';
-import { invalidInput, unreadable } from './input.js';
+import { invalidInput, openInput, readWhole } from './input.js';
 import { transactKeepingLeases } from './present-leases.js';
 
 const KeysInput = acceptedByClerk<Keys>(check.keys, 'keys', check.rangeFields);
@@ -33,19 +31,30 @@ const StepInput = z.union(
   'expected "put" with "value", or "delete", or "get"',
 );
 const TransactionInput = z.strictObject({
-  if: z.array(ConditionInput).default([]),
-  then: z.array(StepInput),
-  else: z.array(StepInput).default([]),
+  if: z.array(z.unknown()).optional(),
+  then: z.array(z.unknown()),
+  else: z.array(z.unknown()).optional(),
 });
+
+/** Checks one element at a time, because a schema of the whole list would gather all its mistakes in memory. @throws JsonError */
+function checkedList<Value>(schema: z.ZodType<Value>, root: JsonNode, field: string): Value[] {
+  const elements = root.children?.get(field)?.children ?? [];
+  return Array.from(elements, ([index, element]) => checked(schema, element, [field, index]));
+}
 
 /** @throws CommandFailure */
 async function readTransaction(path: string, terminal: Terminal): Promise<Transaction> {
+  const bytes = await readWhole(path, openInput(path, terminal));
   try {
-    const bytes = await (path === '-' ? terminal.readInput(receiveLimitBytes) : readFile(path));
-    return checked(TransactionInput, parseJson(decodeText(bytes)));
+    const root = parseJson(decodeText(bytes));
+    checked(TransactionInput, root);
+    return {
+      if: checkedList(ConditionInput, root, 'if'),
+      then: checkedList(StepInput, root, 'then'),
+      else: checkedList(StepInput, root, 'else'),
+    };
   } catch (error) {
-    if (!(error instanceof JsonError)) throw unreadable(path, error);
-    throw invalidInput(`the transaction is invalid: ${error.message}`);
+    throw error instanceof JsonError ? invalidInput(`the transaction is invalid: ${error.message}`) : error;
   }
 }
 

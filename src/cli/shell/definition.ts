@@ -1,5 +1,6 @@
 import { Option } from 'commander';
 import { clientOptions } from '../flags.js';
+import { emptyInputOption } from '../keys/definition.js';
 import type { CommandDefinition, Definition } from '../parser.js';
 
 /** @param commands returns the commands that the shell offers */
@@ -9,6 +10,7 @@ export const shellDefinition = (commands: () => readonly Definition[]): CommandD
   options: [
     ...clientOptions(),
     new Option('--keep-going', 'continue a pipe or file after a command has failed'),
+    emptyInputOption(),
   ],
   notes: `
 Input:

@@ -3,6 +3,9 @@ import { wrongUsage } from '../errors.js';
 /** White space, and the parts of words: in single quotes, in double quotes, behind a backslash, and plain. */
 const parts = /\s+|'([^']*)'|"([^"\\]*(?:\\.[^"\\]*)*)"|\\(.)|([^\s'"\\]+)|./gs;
 
+/** The parser of a command line gets slow with many words. */
+const wordsLimit = 10_000;
+
 /** Splits a line into words by the rules of a POSIX shell, without its expansions. @throws CommandFailure */
 export function splitWords(line: string): string[] {
   const words: string[] = [];
@@ -15,6 +18,7 @@ export function splitWords(line: string): string[] {
     else {
       const text = single ?? double?.replaceAll(/\\([$`"\\])/g, '$1') ?? escaped ?? plain;
       if (text === undefined) throw wrongUsage(unfinished(part));
+      if (words.length === wordsLimit) throw wrongUsage(`the line has more than ${wordsLimit} words`);
       word = `${word ?? ''}${text}`;
     }
   }

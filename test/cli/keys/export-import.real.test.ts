@@ -181,7 +181,8 @@ describe('Keys, files and text of the command', () => {
       };
       const { stdout } = await run(words, terminal);
       expect(new Set(stdout.match(/n\/\d+/g)).size).to.equal(1500);
-      expect(writes.length, words.join(' ')).to.be.at.most(4);
+      // A write of an export has at most the size that a pipe takes whole.
+      expect(writes.length, words.join(' ')).to.be.at.most(words[0] === 'export' ? stdout.length / 450 : 4);
     }
   });
 
@@ -273,9 +274,11 @@ describe('Keys, files and text of the command', () => {
 
     it('counts what it wrote before the store refused an entry', async () => {
       const large = jsonLines([{ key: 'large', value: 'x'.repeat(1_700_000) }]);
-      const error = errorOf((await importing(numbered(3) + large, '--json')).stdout);
+      const error = errorOf(
+        (await run(['import', '-', '--json'], new FakeTerminal(numbered(3) + large))).stdout,
+      );
       expect(error).to.include({ kind: 'refused', outcome: 'unknown', imported: 3 });
-      expect(error.message).to.match(/too large; imported 3 keys, up to line 3$/);
+      expect(error.message).to.match(/line 4 .* too large .*; imported 3 keys, up to line 3$/);
     });
 
     it('shows its progress, and the count after Ctrl-C', async () => {

@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { PassThrough } from 'node:stream';
 import { InspectServiceService as inspection } from '../../../gen/synod/inspect/v1/inspect.js';
 import { KVServiceService as definition } from '../../../gen/synod/kv/v1/kv.js';
 import { serveUnary } from '../../../src/rpc/handlers.js';
@@ -109,7 +110,7 @@ describe('Commands on an unreachable cluster', () => {
 
   it('exit on Ctrl-C while they read standard input', async () => {
     const terminal = new FakeTerminal();
-    terminal.readInput = () => new Promise(() => undefined);
+    terminal.openInput = () => new PassThrough();
     const running = runCommandLine(['put', 'key', '-'], terminal);
     terminal.interrupt();
     expect(await running).to.deep.equal({

@@ -10,7 +10,7 @@ import { indented } from '../../layout.js';
 import { printResult, type Terminal } from '../../terminal.js';
 import { conflictFailure, putIfUnchanged, type Conflict } from '../conditional-put.js';
 import { presentEntry } from '../get.js';
-import { checkArgument, invalidInput } from '../input.js';
+import { checkArgument, invalidInput, isEmptyValue } from '../input.js';
 import { createDraft, isUntouched, readDraft, removeDraft } from './draft.js';
 import { editorCommand, runEditor } from './editor.js';
 
@@ -68,7 +68,7 @@ async function editAndSave(
     return { isWritten: false, revision: entry?.revision ?? 0 };
   }
   // Users of git empty a file to cancel, and so can an editor on a full disk.
-  if (value.length === 0)
+  if (isEmptyValue(value))
     throw invalidInput("the draft is empty; nothing was written; `synod put KEY ''` stores an empty value");
   const result = await call('edit', flags, terminal, (clerk, limits) =>
     putIfUnchanged({ key, value, revision }, clerk, limits),

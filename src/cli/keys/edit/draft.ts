@@ -1,10 +1,11 @@
 /** A draft lies in a directory that only its user can enter, so the backup and swap files of an editor are private too. */
-import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { createReadStream } from 'node:fs';
+import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join, resolve } from 'node:path';
 import { describeSystemError } from '../../../runtime/errors.js';
 import { storageFailure } from '../../errors.js';
-import { unreadable } from '../input.js';
+import { readWhole } from '../input.js';
 
 /** The end of the key lets an editor recognize the syntax. */
 const fileNameOf = (key: string): string =>
@@ -29,15 +30,12 @@ export async function createDraft(key: string, value: Uint8Array): Promise<strin
 }
 
 /** @throws CommandFailure */
-export const readDraft = (path: string): Promise<Buffer> =>
-  readFile(path).catch((error: unknown) => {
-    throw unreadable(path, error);
-  });
+export const readDraft = (path: string): Promise<Buffer> => readWhole(path, createReadStream(path));
 
 /** Whether a draft is still as it was created. An editor that is killed can leave the text in another file. */
 export async function isUntouched(path: string, value: Uint8Array): Promise<boolean> {
   const names = await readdir(dirname(path)).catch(() => []);
-  const content = await readFile(path).catch(() => undefined);
+  const content = await readDraft(path).catch(() => undefined);
   return names.length === 0 || (names.length === 1 && content?.equals(value) === true);
 }
 

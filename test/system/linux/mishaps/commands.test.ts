@@ -1,16 +1,7 @@
 /** Exit code 0 means that the work is whole, nothing good is destroyed, and nothing half made is later taken for whole. */
 import { expect } from 'chai';
 import { once } from 'node:events';
-import {
-  cpSync,
-  existsSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  statSync,
-  truncateSync,
-  writeFileSync,
-} from 'node:fs';
+import { cpSync, existsSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { createServer, type AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { synodProgram } from '../../../../src/cli/program.js';
@@ -268,7 +259,8 @@ describe('a command that meets a mishap', function () {
     const row = { line: 'export few/ @' };
     for (const index of [1, 2, 3, 4]) await world.synod(`put few/${index} ${'v'.repeat(1100)} @`);
     const { exit } = await onFullDisk(row, 4096, () => start(row, shell('exec "$@" > file')).exited);
-    expect([exit, statSync(join(variables.OUT, 'file')).size]).to.deep.equal([74, 4096]);
+    expect(exit).to.equal(74);
+    expect(readFileSync(join(variables.OUT, 'file'), 'utf8')).to.match(/^(.*\n){3}\{$/);
   });
 
   it('export: a slow reader of a few megabytes, during a compaction', async () => {
