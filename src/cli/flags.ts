@@ -84,14 +84,14 @@ export function removeSchemes(command: Command): void {
 export const integer =
   (lowest: number, highest = Number.MAX_SAFE_INTEGER) =>
   (text: string): number => {
-    const value = /^\d{1,15}$/.test(text) ? Number(text) : NaN;
+    const value = /^\d+$/.test(text) ? Number(text) : NaN;
     if (value >= lowest && value <= highest) return value;
     throw new RangeError(`Expected a whole number from ${lowest} to ${highest}`);
   };
 
 export const parseId = integer(1);
 
-/** Revisions can have one digit more than `integer` accepts. @throws RangeError */
+/** @throws RangeError */
 export function parseRevision(text: string): number {
   if (/^\d+$/.test(text) && Number.isSafeInteger(Number(text))) return Number(text);
   throw new RangeError('Expected a revision, such as 1200');
@@ -100,7 +100,7 @@ export function parseRevision(text: string): number {
 /** Parses `1=HOST:PORT,2=…`. @throws RangeError */
 export function parsePeers(text: string): MemberOption[] {
   return text.split(',').map((entry) => {
-    const [, id, address] = /^\s*(\d{1,15})=(.+)$/.exec(entry) ?? [];
+    const [, id, address] = /^\s*(\d+)=(.+)$/.exec(entry) ?? [];
     if (id === undefined || address === undefined) {
       throw new RangeError(`"${entry}" is not ID=ADDRESS; expected 1=HOST:PORT,2=HOST:PORT,…`);
     }
