@@ -1,5 +1,6 @@
 import { importStepProblem, type ImportAction, type ImportStep } from '../state/import/steps.js';
 import type { KeyValueStateMachine } from '../state/machine.js';
+import { lastRevision } from '../state/mvcc/lanes.js';
 import { inSteps, leasesInSteps, type EtcdDatabase } from './database.js';
 import { ownBucket } from './messages.js';
 
@@ -18,7 +19,8 @@ export function importerInto(
       number: state.administration.importStep + 1,
       action,
     };
-    const invalid = importStepProblem(step);
+    // The file can come from a cluster that began at the limit of a restore, and has written since.
+    const invalid = importStepProblem(step, lastRevision);
     if (invalid !== undefined) throw new RangeError(invalid);
     const result = state.applyImport(step);
     if (result?.kind === 'administered' && result.problem !== undefined) throw new RangeError(result.problem);

@@ -93,14 +93,10 @@ const runLimitBytes = 64;
 /** For the URLs of a source together, and for the description of a loss. Each replica keeps them for good. */
 const textLimitCharacters = 16_384;
 
-function changeProblem({
-  key,
-  value,
-  version,
-  createRevision,
-  modRevision,
-  lease,
-}: ImportedChange): string | undefined {
+function changeProblem(
+  { key, value, version, createRevision, modRevision, lease }: ImportedChange,
+  highestRevision: number,
+): string | undefined {
   if (Math.max(key.length, value.length) > highestRequestLimits.bytes)
     return `revision ${modRevision} has a key or a value above the limit of ${highestRequestLimits.bytes} bytes`;
   const isPossible =
@@ -109,19 +105,24 @@ function changeProblem({
       : createRevision > 0 &&
         createRevision <= modRevision - Math.min(version - 1, 1) &&
         version <= restoredRevisionLimit;
-  return key !== '' && isPossible && modRevision > 0 && modRevision <= restoredRevisionLimit
+  return key !== '' && isPossible && modRevision > 0 && modRevision <= highestRevision
     ? undefined
     : `revision ${modRevision} has an invalid change`;
 }
 
 /** Describes why a step must not enter the log; undefined if it may. */
-export function importStepProblem({ run, action }: ImportStep): string | undefined {
+export function importStepProblem(
+  { run, action }: ImportStep,
+  highestRevision = restoredRevisionLimit,
+): string | undefined {
   if (!/^\w+$/.test(run) || run.length > runLimitBytes) return 'the id of the import is invalid';
   switch (action.kind) {
     case 'begin':
-      return action.compactRevision <= restoredRevisionLimit ? undefined : 'the revision is too high';
+      return action.compactRevision <= highestRevision ? undefined : 'the revision is too high';
     case 'changes':
-      return action.changes.map(changeProblem).find((problem) => problem !== undefined);
+      return action.changes
+        .map((change) => changeProblem(change, highestRevision))
+        .find((problem) => problem !== undefined);
     case 'leases':
       return action.leases.some(({ id }) => id === '0') ? 'a lease has the id 0' : undefined;
     case 'finish':

@@ -10,7 +10,7 @@ export const importPart: Part<'import'> = {
   rules: {
     import: {
       toWire: (step) => ({ $case: 'importStep', value: importStepToWire(step) }),
-      problem: importStepProblem,
+      problem: (step) => importStepProblem(step),
       apply({ state }, step) {
         const { administration, version } = state;
         const store = state.store.versions;
