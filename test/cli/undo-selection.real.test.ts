@@ -2,13 +2,14 @@ import { expect } from 'chai';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { AuthService } from '../../gen/etcdserverpb/rpc.js';
 import { Selection } from '../../src/backup/undo/selection.js';
 import { exitCodes } from '../../src/cli/errors.js';
 import { put, range, remove, type EtcdClient } from '../api/etcd/etcd-client.js';
 import { etcdAt } from '../api/shards/three-groups.js';
 import { Groups } from '../support/groups.js';
 import { runClient } from '../support/run-client.js';
-import { callAt, enableAuth, passwordOf } from '../support/users.js';
+import { callAt, enableAuth, loggedIn, passwordOf } from '../support/users.js';
 
 const undo = (groups: Groups, ...words: string[]) =>
   runClient(['undo', ...words, '--endpoints', groups.endpoints(1).join()]);
@@ -210,6 +211,28 @@ describe('the keys of synod undo', () => {
       expect(await restore('/app/')).to.include({ exitCode: 0, stderr: '' });
       expect((await undo(groups, '/', '--to', to)).stderr).to.include('must be stopped');
       expect((await restore('/')).stdout).to.include('3 keys restored');
+    }));
+
+  it('include objects of Kubernetes only for a user who can tell whether the manager runs', () =>
+    Groups.with({ groups: 1, optionsOf: () => ({ bcryptCost: 4 }) }, async (groups) => {
+      const keys = ['/registry/pods/shop/a', '/registry/pods/other-program'];
+      const to = await putAndDelete(etcdAt(groups)(1), keys, (key) => (key === keys[0] ? 'k8s\0' : ''));
+      const address = groups.endpoints(1)[0]!;
+      await enableAuth(callAt(address));
+      const asRoot = await loggedIn(address, 'root');
+      const perm = {
+        permType: 2,
+        key: Buffer.from('/registry/pods/'),
+        rangeEnd: Buffer.from('/registry/pods0'),
+      };
+      await asRoot(AuthService.roleGrantPermission, { name: 'shop', perm });
+      const passwordFile = join(groups.directory, 'password');
+      await writeFile(passwordFile, passwordOf('shop'));
+      const flags = ['--to', to, '--yes', '--user', 'shop', '--password-file', passwordFile];
+      const refusal = await undo(groups, '/registry/pods/', ...flags);
+      expect(refusal).to.include({ exitCode: exitCodes.refused, stdout: '' });
+      expect(refusal.stderr).to.include('may read /registry/leases/kube-system/kube-controller-manager');
+      expect((await undo(groups, '--exact', keys[1]!, ...flags)).stdout).to.include('1 key restored');
     }));
 
   it('are those of a Kubernetes namespace, and none that only resembles them', () =>

@@ -40,7 +40,7 @@ function operationOf(step: Step): TransactionOperation {
     kind: 'put',
     key: binary(step.binaryKey ?? step.put),
     value: binary(step.value),
-    lease: step.leaseId,
+    lease: step.leaseId ?? undefined,
     keepsLease: step.ifLeased === 'keep',
   };
 }
