@@ -19,12 +19,13 @@ export interface Continuation {
 
 /** Returns undefined unless an archive in the directory of a file restores a later state of the same history. */
 export async function continuationOf(file: string): Promise<Continuation | undefined> {
-  const path = await realpath(file);
+  // The restore itself reports what is wrong with the file.
+  const path = await realpath(file).catch(() => undefined);
+  if (path === undefined) return undefined;
   const directory = dirname(path);
   // A file can be readable in a directory that is not.
   const segments = await listFiles(directory, suffixes.revisions).catch(() => []);
   if (segments.length === 0) return undefined;
-  // The restore itself reports what is wrong with the file.
   const saved = await openSavedFile(path).catch(() => undefined);
   if (saved === undefined) return undefined;
   const archive = await Archive.open(directory);

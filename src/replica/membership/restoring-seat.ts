@@ -1,6 +1,6 @@
 /**
  * Chooses the seat that restores a new cluster. Each seat has its own backup directory, and one that was down lacks the later writes. So
- * every empty seat reads its directory and tells the others what it could restore. All seats then come to the same choice.
+ * every empty seat reads its directory, and reports to the others what it could restore. All seats then come to the same choice.
  *
  * The choice never falls back to less. If the chosen seat cannot restore, it exits with the reason, and the others wait for it.
  */

@@ -56,7 +56,8 @@ describe('an incident of a cluster with an archive', () => {
     it(`gives the members that restore ${source} one new history, and their own incarnations`, async () => {
       await loseDataDirectory(archive);
       const { backups, histories } = await Archive.open(archive);
-      const words = source === 'a file' ? [backups[1]!.path] : [archive, '--at-revision', '6'];
+      const words =
+        source === 'a file' ? [backups[1]!.path, '--ignore-archive'] : [archive, '--at-revision', '6'];
       const listens = (await freePorts(3)).map((port) => `127.0.0.1:${port}`);
       const peers = listens.map((listen, index) => ({ id: index + 1, address: peerAddressOf(listen) }));
       const list = peers.map(({ id, address }) => `${id}=${address}`).join();

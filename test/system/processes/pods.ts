@@ -101,7 +101,7 @@ export class Pods {
   }
 
   async kill(...killed: number[]): Promise<void> {
-    await Promise.all(killed.map((seat) => this.process(seat).stop()));
+    await Promise.all(killed.flatMap((seat) => this.#processes.get(seat)?.stop() ?? []));
   }
 
   async lose(seat: number, ...volumes: ('data' | 'backups')[]): Promise<void> {
