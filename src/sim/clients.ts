@@ -170,7 +170,7 @@ export class Clients {
               process.clock,
               index === repeatingClient && this.#remembersRequests ? random : undefined,
               index === repeatingClient && this.#plan.keptRequestLimits
-                ? new TimedCalls(this.#simulation, process, random, this.#plan)
+                ? new TimedCalls(this.#simulation, process, random)
                 : undefined,
             )
           : this.#cluster.clerk(host, process, index),

@@ -95,7 +95,6 @@ export class PlainClient implements CallableClient {
         const error = toCallError(cause);
         this.#index = (this.#index + 1) % this.#connections.length;
         const { message, reason } = error;
-        if (requestId !== undefined) this.#timed?.onRefused(requestId, error);
         mayHaveExecuted ||= !hasNotExecuted(error);
         const outcome = mayHaveExecuted ? 'unknown' : 'not-executed';
         const isFinal = finalReasons.includes(reason) || (mayHaveExecuted && !isRepeatable);

@@ -52,7 +52,6 @@ export interface Plan {
   readonly engine: AnyEngineName;
   readonly seed: number;
   readonly replicas: number;
-  readonly changesMembers: boolean;
   readonly groups: number;
   readonly faultPolicy: FaultPolicy;
   readonly networkConditions: NetworkConditions;
@@ -66,6 +65,8 @@ export interface Plan {
   readonly slotLimitBytes: number | undefined;
   /** In most runs of one group without an upgrade or a restore, calls state their start, and the table of ids is tiny. */
   readonly keptRequestLimits: KeptRequestLimits | undefined;
+  /** See `VotingClusterOptions`. */
+  readonly checksForgottenStarts: boolean;
   readonly logLimits: LogLimits;
   /** In every other seed, the state moves to a state file early in the run. */
   readonly stateMemoryBytes: number | undefined;
@@ -146,14 +147,19 @@ export function drawPlan(options: SimulationOptions): Plan {
     groups === 1 &&
     faults.every(({ kind }) => kind !== 'upgrade' && kind !== 'restore') &&
     deriveSeed(seed, 'request ids') % 3 > 0;
+  const networkConditions = normalConditions(random);
+  const clockDrift = random.below(2) === 0 ? 0 : 0.1;
+  // A fast monotonic clock shortens the ages of ids, and the wall clock of a lone voter is a majority.
+  const hasMajorityTime =
+    clockDrift === 0 && !changesMembers && faults.every(({ kind }) => kind !== 'clock-jump');
   return {
     engine,
     seed,
     replicas,
     groups,
     faultPolicy,
-    networkConditions: normalConditions(random),
-    clockDrift: random.below(2) === 0 ? 0 : 0.1,
+    networkConditions,
+    clockDrift,
     diskLatency: { syncLimitMs: random.between(0.5, 8), slowFraction: 0.02, slowSyncLimitMs: 60 },
     sessionParameters: {
       // Few enough for sessions to expire when others are opened.
@@ -165,8 +171,8 @@ export function drawPlan(options: SimulationOptions): Plan {
     checkpointIntervalSlots: 8 + random.below(9),
     sliceLimits: deriveSeed(seed, 'slices') % 2 === 0 ? tinySlices : undefined,
     slotLimitBytes: deriveSeed(seed, 'slot limit') % 3 === 0 ? 1 : undefined,
-    changesMembers,
     keptRequestLimits: forgetsRequests ? tinyRequestTable : undefined,
+    checksForgottenStarts: forgetsRequests && hasMajorityTime,
     logLimits: { slots: 12 + random.below(25), bytes: 64 * 1024 },
     stateMemoryBytes:
       deriveSeed(seed, 'state file') % 2 === 0 ? 2000 + (deriveSeed(seed, 'memory') % 8000) : undefined,
@@ -200,8 +206,10 @@ function drawUpgrade(faults: readonly Fault[], seed: number): Pick<Plan, 'faults
   const upgrade = faults.find(({ kind }) => kind === 'upgrade');
   if (upgrade === undefined) return { faults, earlierStateVersion: undefined };
   const random = seededRandom(deriveSeed(seed, 'earlier software'));
-  const served = oldestServedVersion + random.below(stateVersions.maximum - oldestServedVersion);
-  if (random.below(2) === 0) return { faults, earlierStateVersion: served };
+  if (random.below(2) === 0) {
+    const served = oldestServedVersion + random.below(stateVersions.maximum - oldestServedVersion);
+    return { faults, earlierStateVersion: served };
+  }
   const early: Fault = {
     ...upgrade,
     kind: 'upgrade',

@@ -4,6 +4,7 @@ import { ShardServiceService as shards } from '../../gen/synod/shard/v1/shard.js
 import { toCallError } from '../../src/rpc/call-error.js';
 import { ApiTransport } from '../../src/sim/clusters/api-transport.js';
 import type { VotingCluster } from '../../src/sim/clusters/voting-cluster.js';
+import type { VotingClusterOptions } from '../../src/sim/clusters/voting-options.js';
 import type { Machine } from '../../src/sim/core/machine.js';
 import { epochMs } from '../../src/sim/monitors/trail-times.js';
 import { keptRequestLimits } from '../../src/state/limits.js';
@@ -29,11 +30,12 @@ export class World {
   constructor(
     engine: 'omnipaxos' | 'paxos' = 'omnipaxos',
     earlierStateVersion?: number,
-    tableLimits = limits,
+    overrides: Partial<VotingClusterOptions> = {},
   ) {
     this.groups = new SimulatedGroups(engine, seed, earlierStateVersion, {
-      keptRequestLimits: tableLimits,
+      keptRequestLimits: limits,
       electionTimeoutMs: 500,
+      ...overrides,
     });
   }
 
@@ -46,10 +48,9 @@ export class World {
     return requestName(id, this.nowMs + errorMs);
   }
 
-  /** Returns "ok" or the reason of the refusal. */
-  async append(key: string, requestId: string, cluster = this.groups.root, at?: Machine): Promise<string> {
-    const { control } = this.groups;
-    const process = control.simulation.newProcess(`client-${(this.#others += 1)}`);
+  /** Begins an attempt, without simulating. Resolves with "ok" or the reason of the refusal. */
+  send(key: string, requestId: string, cluster = this.groups.root, at?: Machine): Promise<string> {
+    const process = this.groups.control.simulation.newProcess(`client-${(this.#others += 1)}`);
     const ends = cluster.clientEnds(process.name, process, this.#others);
     const transport = new ApiTransport({
       ...ends.find(({ to }) => at === undefined || to === at.host)!,
@@ -59,12 +60,15 @@ export class World {
       { key, value: 'x', session: undefined },
       { timeoutMs: 20_000, requestId },
     );
-    const outcome = await control.run(
-      call.then(
-        () => 'ok',
-        (error: unknown) => toCallError(error).reason,
-      ),
+    return call.then(
+      () => 'ok',
+      (error: unknown) => toCallError(error).reason,
     );
+  }
+
+  async append(key: string, requestId: string, cluster = this.groups.root, at?: Machine): Promise<string> {
+    const { control } = this.groups;
+    const outcome = await control.run(this.send(key, requestId, cluster, at));
     if (outcome !== 'NOT_PROPOSED') return outcome;
     await control.pass(100);
     return this.append(key, requestId, cluster, at);

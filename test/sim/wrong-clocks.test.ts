@@ -6,8 +6,11 @@ import { limits, World } from './request-world.js';
 
 const dayMs = 24 * 3_600_000;
 
-async function started(tableLimits = keptRequestLimits, engine: 'omnipaxos' | 'paxos' = 'omnipaxos') {
-  const world = new World(engine, undefined, tableLimits);
+/** With these, the simulator checks the table after each event. */
+const small = { keptRequestLimits: limits, checksForgottenStarts: true };
+
+async function started(overrides = { keptRequestLimits }, engine: 'omnipaxos' | 'paxos' = 'omnipaxos') {
+  const world = new World(engine, undefined, overrides);
   await world.groups.start(world.groups.root);
   return world;
 }
@@ -36,7 +39,7 @@ async function lose(world: World) {
 describe('a new call that states a correct start', () => {
   for (const engine of ['omnipaxos', 'paxos'] as const)
     it(`runs while a program writes on a machine whose clock is ahead, with ${engine}`, async () => {
-      const world = await started(limits, engine);
+      const world = await started(small, engine);
       const { root, control } = world.groups;
       const wrong = root.machines[0]!;
       const errorMs = (4 / 3) * limits.ageMs;
@@ -78,21 +81,23 @@ describe('a new call that states a correct start', () => {
   });
 
   it('runs beside a flood whose starts are ahead, but within the tolerance', async () => {
-    const world = await started(limits);
+    const world = await started(small);
     const flood = (index: number) => world.name(`flood-${index}`, (index * 37) % (0.9 * limits.aheadMs));
     const first = flood(0);
     expect(await world.append('k', first)).to.equal('ok');
     const outcomes = new Set<string>();
-    for (let round = 0; round < 10; round += 1) {
-      await Promise.all(Array.from({ length: 80 }, (_, at) => world.append('k', flood(1 + 80 * round + at))));
-      outcomes.add(await world.appendPatiently('k', world.name(`right-${round}`)));
+    for (let round = 0; round < 150; round += 1) {
+      const names = Array.from({ length: 3 }, (_, at) => flood(1 + 3 * round + at));
+      await world.groups.control.run(Promise.all(names.map((name) => world.send('k', name))));
+      if (round % 30 === 0) outcomes.add(await world.append('k', world.name(`right-${round}`)));
+      await world.groups.control.pass(5);
     }
     expect([...outcomes]).to.deep.equal(['ok']);
     expect(await world.append('k', first), 'the flood has displaced ids').to.equal('REQUEST_EXPIRED');
   });
 
   it('runs beside a flood of ids without a start', async () => {
-    const world = await started(limits);
+    const world = await started(small);
     let count = 0;
     while ((await world.append('k', `flood-${count}`)) === 'ok' && count < 1000) count += 1;
     expect(await world.append('k', 'flood')).to.equal('QUEUE_FULL');

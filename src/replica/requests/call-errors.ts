@@ -95,6 +95,12 @@ export const startInFuture = (aheadMs: number): CallError =>
     message: `not executed: the start of the call is ${Math.round(aheadMs / 1000)} s ahead of the clocks of the replicas; check the clock of the client, and \`synod status\``,
   });
 
+export const tooEarly = (): CallError =>
+  refusalError(
+    'requests-full',
+    'not executed: the table of request ids is nearly full, and the start of the call is in the future; retry',
+  );
+
 /** This lasts only for the first moments of a replica, so a request that waits for a leader also waits for it. */
 export const clocksUnknown = (): LogError =>
   new LogError({

@@ -15,7 +15,7 @@ import type { KeyValueStateMachine } from '../../state/machine.js';
 import { isUndated } from '../../state/sessions/forgotten-starts.js';
 import { timeText } from '../../trail/lines.js';
 import type { MajorityClock } from '../majority-clock.js';
-import { clocksUnknown, notRemembered, startInFuture } from './call-errors.js';
+import { clocksUnknown, notRemembered, startInFuture, tooEarly } from './call-errors.js';
 
 export interface RequestAgesOptions {
   readonly state: Pick<KeyValueStateMachine, 'requests' | 'changed' | 'version'>;
@@ -31,6 +31,8 @@ export interface RequestAgesOptions {
 const stepCount = 64;
 /** A little less than one user can take, so that the command arrives before the table refuses anybody. */
 const crowdedShare = 11 / 16;
+/** Only a flood that is faster than the ids can go fills more. */
+const nearlyFullShare = 3 / 4;
 
 export class RequestAges {
   /** All sequences up to `through` were known at `knownAtMs`. Oldest first. */
@@ -72,6 +74,9 @@ export class RequestAges {
     const aheadMs = startMs - span.earliestMs;
     // Once such a call was forgotten, the calls that really begin at its start would be refused.
     if (aheadMs > limits.aheadMs) throw startInFuture(aheadMs);
+    // If such calls filled the table, the others would wait for room until their own starts were forgotten with these.
+    if (startMs > span.latestMs && state.requests.kept.bytes >= nearlyFullShare * limits.bytes)
+      throw tooEarly();
     this.#noteLoss();
     if (this.#loss === undefined) return undefined;
     const nowMs = majorityClock.agreedMs();

@@ -25,7 +25,7 @@ import { EarlierWrites } from './earlier-writes.js';
 import { MemberChanges } from './member-changes.js';
 import { restoreBackup, saveBackup, type RestoredBackup, type RestoredRevision } from './restore.js';
 import { epochMs } from '../monitors/trail-times.js';
-import { startsOfCalls } from '../timed-calls.js';
+import { checkForgottenStarts, startsOfCalls } from '../timed-calls.js';
 import { transportFrom } from './peer-transport.js';
 import { Replacement } from './replacement.js';
 import { isExcused, isFinal } from './server-errors.js';
@@ -318,6 +318,7 @@ export class VotingCluster implements SimulatedCluster, Operator {
     if (this.#options.impostor === undefined && !running.isEarlier)
       checkRefusals(replica.registry, this.#report);
     this.#period.voters.onDurable(host.id, running.durableThrough());
+    if (this.#options.checksForgottenStarts === true) checkForgottenStarts(this.#simulation, replica);
     host.checksUntilStateCheck -= 1;
     if (host.checksUntilStateCheck < 0) {
       host.checksUntilStateCheck = checksBetweenStateChecks;

@@ -48,6 +48,8 @@ export interface VotingClusterOptions
   readonly earlierStateVersion?: number | undefined;
   /** The sum of the steps that clocks take in the run. Default: 0. */
   readonly clockJumpsMs?: number;
+  /** Whether the starts that the table of request ids refuses must lie in the past. A restore rightly refuses some later ones. */
+  readonly checksForgottenStarts?: boolean;
   /** The time from the upgrade of the last member to the raise of the state version. Default: a second. */
   readonly upgradeWaitMs?: number;
   /** Whether an operator finishes the upgrade as soon as the cluster accepts that. */

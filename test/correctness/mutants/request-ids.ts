@@ -61,10 +61,11 @@ export const requestIdMutants: readonly Mutant[] = [
     'this.#full[0]?.isTimed !== true',
     'false',
   ),
-  breaking(correctStart)('write-displaces-ids', 'state/writes/apply', 'version.forgetsByCommand', 'false'),
+  wrongClocks('write-displaces-ids', 'state/writes/apply', 'version.forgetsByCommand', 'false'),
   wrongClocks('flood-displaces-recent-ids', ages, '>= 2 * limits.aheadMs)', '>= 0)'),
+  wrongClocks('early-starts-take-all-room', ages, 'throw tooEarly();', ';'),
   wrongClocks('ids-alone-take-all-room', kept, 'isTimed ? timedShareOfFree : shareOfFree', 'shareOfFree'),
-  breaking(correctStart)('fastest-clock-admits', 'replica/majority-clock', '.at(-majority)', '.at(-1)'),
+  wrongClocks('fastest-clock-admits', 'replica/majority-clock', '.at(-majority)', '.at(-1)'),
   wrongClocks(
     'disputed-time-dates-a-loss',
     'replica/majority-clock',
