@@ -97,7 +97,7 @@ describe('Input that is empty, cut or too large', () => {
         await expectRefusal();
       });
 
-    it('after any write is refused, whatever the lengths of its entries', async () => {
+    it('after any write is refused, with short and long entries', async () => {
       await clear();
       for (const length of [0, 4060, 4074, 4075, 9000, 1, 5000])
         await clerk.put(`k${await count()}`, 'é'.repeat(length / 2));
