@@ -20,6 +20,7 @@ import {
   newLimits,
   hasAlarm,
   exceedsQuota,
+  roomForHistory,
   usedBytes,
   entryBytes,
   type ClusterLimits,
@@ -65,8 +66,10 @@ export class State {
   get historyLimitBytes(): number {
     const { versions } = this.store;
     if (versions.limits.historyBytes !== whileQuotaAllows) return versions.limits.historyBytes;
-    const freeBytes = (this.limits?.quotaBytes ?? 0) - usedBytes(versions);
-    return Math.max(this.usedHistoryLimitBytes, freeBytes);
+    return Math.max(
+      this.usedHistoryLimitBytes,
+      roomForHistory(this.limits ?? newLimits, usedBytes(versions)),
+    );
   }
 
   /** Raises the alarm if the quota is the cause of a refusal. */

@@ -90,7 +90,7 @@ describe('a cluster that a client has compacted', () => {
     await cluster.run(load());
     await cluster.until(() => cluster.isConverged);
     for (const id of cluster.ids)
-      expect(cluster.replica(id).versions.historyBytes).to.be.within(30_000, 40_000);
+      expect(cluster.replica(id).versions.historyBytes).to.be.within(24_000, 32_000);
   });
 
   it('keeps its history once one member asks for that, although another is absent', async () => {

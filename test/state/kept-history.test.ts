@@ -54,17 +54,17 @@ describe('the history of a compacted store', () => {
     return limited;
   }
 
-  it('takes the rest of the quota, and raises no alarm', () => {
+  it('fills four fifths of the quota with the keys, and raises no alarm', () => {
     const { driven, update } = compacted(1e6);
     update();
     driven.reload();
     update();
     expect(driven.state.versions.revision).to.equal(62);
-    expect(driven.state.versions.historyBytes).to.be.within(800_000, 950_000);
+    expect(driven.state.versions.historyBytes).to.be.within(600_000, 750_000);
   });
 
   it('stays whole while it fits into the quota', () => {
-    const { driven, update } = compacted(2e6);
+    const { driven, update } = compacted(2.5e6);
     update();
     expect(driven.state.versions).to.include({ compactRevision: 2, revision: 32 });
   });
@@ -101,12 +101,20 @@ describe('the history of a compacted store', () => {
     expect(driven.state.limits.isFull).to.equal(false);
   });
 
+  it('leaves room for writes when a member begins to keep it', () => {
+    const { driven, update, setLimit } = compacted(1e6);
+    update();
+    setLimit(untilCompacted);
+    for (let count = 0; count < 4; count += 1) driven.run(transaction(putting('key', value)));
+    expect(driven.state.limits.isFull).to.equal(false);
+  });
+
   it('no longer keeps the alarm raised after the upgrade to state version 19', () => {
     const { driven, update } = compacted(1e6, 200_000, 18);
     expect(update()).to.include({ outcome: 'no-space' });
     driven.apply({ kind: 'raise-version', stateVersion: 19 });
     expect(driven.state.limits.isFull).to.equal(false);
-    expect(driven.state.versions.historyBytes).to.be.above(800_000);
+    expect(driven.state.versions.historyBytes).to.be.above(600_000);
     update();
     expect(driven.state.limits.isFull).to.equal(false);
   });
@@ -117,7 +125,7 @@ describe('the history of a compacted store', () => {
     driven.apply({ kind: 'open-session', idOffset: 0 });
     expect(driven.state.historyLimitBytes).to.equal(untilCompacted);
     setLimit(200_000);
-    expect(driven.state.historyLimitBytes).to.be.within(900_000, 1e6);
+    expect(driven.state.historyLimitBytes).to.be.within(700_000, 750_000);
   });
 });
 

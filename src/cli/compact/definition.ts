@@ -20,8 +20,8 @@ export const compactDefinition = (): CommandDefinition => ({
   options: clientOptions(),
   notes: `
 Current values stay. Reads, watches and undo can no longer go back beyond the revision.
-After its first compaction, a cluster lets its history grow into the free part of the quota, and discards the oldest
-beyond that. With --keep-history, --auto-compaction-retention or synod etcd, only a compaction discards history.`,
+After its first compaction, a cluster lets its history grow until the store has four fifths of its quota, and then discards
+the oldest. With --keep-history, a retention or synod etcd, only a compaction discards history.`,
   example: 'synod compact current',
   load: async () => (await import('./command.js')).compactCommand,
 });

@@ -39,7 +39,7 @@ export const limitsPart: Part<LimitsCommand['kind']> = {
 
 /**
  * A client that compacts expects the history to stay until it does so again, but it may never do that. Unless a member keeps the history,
- * it therefore gets only the part of the quota that keys and leases leave free, and cannot raise the alarm. This runs after each
+ * it therefore gets only the room that keys and leases leave in the quota, and cannot raise the alarm. This runs after each
  * command, so no burst of writes can outrun it, and it reads the flags of the members only from the log (R14).
  */
 export function trimHistory(state: State): void {

@@ -68,6 +68,10 @@ interface StoreSize {
 export const usedBytes = (store: StoreSize): number =>
   store.liveBytes + store.historyQuotaBytes + entryBytes * (store.keyCount + store.leases.size);
 
+/** A fifth of the quota stays free, because the history begins to count as soon as a member gets a retention or `--keep-history`. */
+export const roomForHistory = ({ quotaBytes }: ClusterLimits, used: number): number =>
+  quotaBytes - Math.floor(quotaBytes / 5) - used;
+
 export const hasAlarm = ({ isFull, alarms }: ClusterLimits): boolean => isFull || alarms.length > 0;
 
 export const exceedsQuota = ({ quotaBytes }: ClusterLimits, bytes: number): boolean =>
