@@ -86,6 +86,8 @@ export interface ReplicaConfig extends NodeConfig {
   readonly needsReservation?: boolean;
   /** The id of the cluster that `synod etcd` would found with an empty directory, if its flags name no other member. */
   readonly loneClusterId?: string | undefined;
+  /** The setting that names other members, unless they are checked against the directory, as those of `peers` are. */
+  readonly peersSetting?: 'initial-cluster' | 'join' | undefined;
   /** The address at which the other replicas reach this one. */
   readonly peerAddress: Address;
   readonly advertise: Address | undefined;
@@ -188,6 +190,7 @@ export function replicaConfig(
     ...nodeDefaults(options),
     listeners: planListeners({ listen, peers, fallback: defaultListen(peers, peerAddress) }, options),
     cluster,
+    peersSetting: cluster.kind === 'joiner' ? 'join' : undefined,
     peerAddress,
     advertise: optionalAddress(options.advertise),
     backups: options.backups && checkBackups(options.backups, options.dataDirectory),

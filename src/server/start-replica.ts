@@ -33,6 +33,7 @@ import { checkNames, founderNames, joinerNames } from './option-names.js';
 import type { JoinClusterOptions, SingleReplicaOptions, StartReplicaOptions } from './options.js';
 import { runningReplica, type RunningReplica } from './services/client-services.js';
 import { servePeer } from '../bootstrap/peer-service.js';
+import { refuseSeparateStore } from './separate-store.js';
 import { checkStateFiles } from './state-file-check.js';
 import { openJoinedStorage, openStorage, type JoinedStorage, type ReplicaStorage } from './storage.js';
 import { TrailDirectory } from './trail-directory.js';
@@ -144,6 +145,7 @@ export async function runReplica(
         'member/ has data of etcd, which this replica does not serve; see `synod migrate`',
         { dataDirectory },
       );
+    await refuseSeparateStore(config, storage);
     const diskBytes = await checkStateFiles(storage, config.quotaBytes, logger);
     const engine = engineNamed(storage.engine);
     const settings = settingsOf(config, node, { ...storage, diskBytes });

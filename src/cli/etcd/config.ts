@@ -320,6 +320,7 @@ export async function configOf(settings: Settings): Promise<ReplicaConfig> {
     layout: 'etcd',
     needsReservation: true,
     loneClusterId: members.length === 1 ? newClusterId(settings, members) : undefined,
+    peersSetting: members.length > 1 ? 'initial-cluster' : undefined,
     isForced: settings.isOn('force-new-cluster'),
     isFirstListenerPlain: !client.hasTls,
     furtherListeners: [...further, ...listeners('peers', peers)],
