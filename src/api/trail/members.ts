@@ -17,8 +17,11 @@ import { agreedRevision } from '../../trail/revision-at.js';
 import { Page } from '../../trail/search.js';
 import type { GroupQueries, Query } from '../shards/queries.js';
 
-/** Returns undefined if the member does not respond, or has no trail. */
-type Ask = (query: Query) => Promise<Buffer | undefined>;
+/**
+ * Returns undefined if the member is down, or has no trail. Returns the error of one that cannot search now, because what the others lack
+ * may be in its trail.
+ */
+type Ask = (query: Query) => Promise<Buffer | CallError | undefined>;
 
 /** A member that is silent for longer is not asked, because it would delay each search by seconds. */
 const contactLimitMs = 2000;
@@ -36,13 +39,13 @@ export async function searchOwnTrail(
   return FindRevisionResponse.encode(await trail.findRevision(query.value.timeMs, revision)).finish();
 }
 
-function asking(send: (query: Query) => Promise<Buffer>): Ask {
+function asking(member: 'own' | 'other', send: (query: Query) => Promise<Buffer>): Ask {
   return (query) =>
     send(query).then(
       (response) => (response.length === 0 ? undefined : response),
       (error: unknown) => {
-        if (error instanceof CallError) return undefined;
-        throw error;
+        if (!(error instanceof CallError)) throw error;
+        return member === 'own' || error.reason === 'QUEUE_FULL' ? error : undefined;
       },
     );
 }
@@ -54,12 +57,12 @@ function groupsOf(queries: GroupQueries, signal: CancelSignal): [Ask[], ...Ask[]
   const { members, me, clusterId } = registry;
   const active = registry.activeReplicas(contactLimitMs);
   const at = (group: string, address: string): Ask =>
-    asking((query) => router.links.sendTo(group, address, query));
+    asking('other', (query) => router.links.sendTo(group, address, query));
   const peers = members.filter(({ id, address }) => id !== me && address !== '' && active.includes(id));
   const others = mapOf(local.sharding).groups.filter(({ number }) => number !== local.number);
   return [
     [
-      asking((query) => queries.ask(local.number, query, signal)),
+      asking('own', (query) => queries.ask(local.number, query, signal)),
       ...peers.map(({ address }) => at(clusterId, address)),
     ],
     ...others.map((group) => group.peerAddresses.map((address) => at(group.clusterId, address))),
@@ -97,13 +100,15 @@ async function changesOfGroup(
   let gaps = [request.revisions];
   let { fromRevision } = request.revisions;
   let hasTrail = false;
+  let failure: CallError | undefined;
   for (const ask of members) {
     const newest = gaps[0];
     const oldest = gaps.at(-1);
     if (newest === undefined || oldest === undefined) break;
     const revisions = { fromRevision: oldest.fromRevision, toRevision: newest.toRevision };
     const bytes = await ask({ $case: 'trailChanges', value: { request: { ...request, revisions }, spans } });
-    if (bytes === undefined) continue;
+    if (bytes instanceof CallError) failure = bytes;
+    if (!Buffer.isBuffer(bytes)) continue;
     const response = ListChangesResponse.decode(bytes);
     const isMissing = ({ revision }: Change): boolean =>
       gaps.some((gap) => revision >= gap.fromRevision && revision <= gap.toRevision);
@@ -112,9 +117,11 @@ async function changesOfGroup(
     gaps = overlapOf(gaps, joined(response.gaps));
     hasTrail = true;
   }
+  if (failure !== undefined && gaps.length > 0) throw failure;
   return { changes, gaps, fromRevision, hasTrail, hasShards: false };
 }
 
+/** @throws CallError if a gap remains that a busy trail may fill */
 export async function changesOfCluster(
   queries: GroupQueries,
   query: CheckedQuery,
@@ -140,6 +147,7 @@ export async function changesOfCluster(
   };
 }
 
+/** @throws CallError if only a busy trail may know the time */
 export async function revisionOfCluster(
   queries: GroupQueries,
   timeMs: number,
@@ -148,5 +156,10 @@ export async function revisionOfCluster(
   if (queries.local.hasLanes) return { revision: 0, problem: Problem.SHARDS };
   const [members] = groupsOf(queries, signal);
   const answers = await Promise.all(members.map((ask) => ask({ $case: 'trailTime', value: { timeMs } })));
-  return agreedRevision(answers.flatMap((bytes) => (bytes ? FindRevisionResponse.decode(bytes) : [])));
+  const responses = answers.filter((answer) => Buffer.isBuffer(answer));
+  const agreed = agreedRevision(responses.map((bytes) => FindRevisionResponse.decode(bytes)));
+  const failure = answers.find((answer) => answer instanceof CallError);
+  const lacksRecords = agreed.problem === Problem.NO_TRAIL || agreed.problem === Problem.GAP;
+  if (failure !== undefined && lacksRecords) throw failure;
+  return agreed;
 }
