@@ -1,10 +1,14 @@
 import type { MethodDefinition } from '@grpc/grpc-js';
+import { existsSync } from 'node:fs';
+import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { ShardServiceService as service } from '../../../gen/synod/shard/v1/shard.js';
+import { ShardServiceService as service, type LocateResponse } from '../../../gen/synod/shard/v1/shard.js';
 import { errorMessage } from '../../runtime/errors.js';
 import { peerAddressOf, peerPortOffset } from '../../server/addresses.js';
+import { rootGroup } from '../../state/shards/map.js';
 import type { ClientFlags } from '../client.js';
 import { loopbackAddresses } from '../flags.js';
+import { NoResponse } from '../member/calls.js';
 import { replicaLine } from '../serve/startup-lines.js';
 import { call, refused } from '../shards/calls.js';
 import { untilSpread } from '../shards/waiting.js';
@@ -47,10 +51,18 @@ export function furtherGroups(first: VotingPlanOptions, port: number): DevPlan[]
   });
 }
 
+/** Until then, a further cluster is a store of its own, and counts itself as the first group. */
+export const hasJoined = ({ group }: LocateResponse): boolean => group > rootGroup;
+
+/** Longer than an election, and shorter than the page waits. */
+const outageCheckMs = 3000;
+
 /** The groups of `dev` after the first one. All methods throw `CommandFailure`. */
 export class DevGroups {
   readonly clusters: DevCluster[] = [];
   readonly #flags: ClientFlags;
+  /** The clusters that no earlier run has left. */
+  readonly #newPlans = new Set<DevPlan>();
   #isAdding = false;
 
   constructor(
@@ -79,10 +91,12 @@ export class DevGroups {
     }
   }
 
+  /** Starts nothing during an outage of group 1, and outlasts one that begins later. */
   async add(): Promise<void> {
     if (this.#isAdding) throw refused('another group is starting');
     this.#isAdding = true;
     try {
+      await call(service.query, {}, { ...this.#flags, timeout: outageCheckMs }, this.terminal);
       await this.#join([await this.#startNext()]);
     } finally {
       this.#isAdding = false;
@@ -96,16 +110,31 @@ export class DevGroups {
     return call(method, request, this.#flags, this.terminal);
   }
 
+  /** A call without a response may have taken effect, so it is repeated until there is one, or `dev` is stopped. */
+  async #callUntilResponse<Request, Response>(
+    method: MethodDefinition<Request, Response>,
+    request: NoInfer<Request>,
+  ): Promise<Response> {
+    for (;;) {
+      try {
+        return await this.call(method, request);
+      } catch (error) {
+        if (!(error instanceof NoResponse)) throw error;
+        this.terminal.note('group 1 does not respond; the new group joins when it does');
+      }
+    }
+  }
+
   async #startNext(): Promise<DevPlan> {
     const { clusters, terminal } = this;
     const [plan, label] = [this.plans[clusters.length], `group ${clusters.length + 2} `];
     if (plan === undefined) throw refused('no ports are left for another group');
     if (terminal.interrupted.aborted) throw new StartInterrupted();
+    if (plan.dataDirectory === undefined || !existsSync(plan.dataDirectory)) this.#newPlans.add(plan);
     const group = this.supervised(plan, label);
     clusters.push(group);
     await group.start().catch(async (error: unknown) => {
-      await group.stop();
-      clusters.pop();
+      await this.#removeLast(plan);
       throw error;
     });
     for (const { id, process } of group.replicas)
@@ -114,23 +143,44 @@ export class DevGroups {
     return plan;
   }
 
-  /** Adds the groups that are new, and returns whether there were any. A cluster without a map first gets units and shards. */
+  /** Deletes a directory of this run too, because the next run would start its replicas again. */
+  async #removeLast(plan: DevPlan): Promise<void> {
+    await this.clusters.at(-1)?.stop();
+    this.clusters.pop();
+    if (this.#newPlans.delete(plan) && plan.dataDirectory !== undefined)
+      await rm(plan.dataDirectory, { recursive: true, force: true });
+  }
+
+  /** Adds those of the last started clusters that are no groups yet, and returns whether there were any. A refusal removes the new ones. */
   async #join(plans: readonly DevPlan[]): Promise<boolean> {
-    if ((await this.call(service.query, {})).version === 0) {
-      await this.call(service.allow, { prefix: Buffer.alloc(0), depth: 1 });
-      await this.call(service.split, { keys: borders.map((key) => Buffer.from(key)) });
+    try {
+      return await this.#enrol(plans);
+    } catch (error) {
+      for (const plan of plans.toReversed()) {
+        // A cluster that does not tell may hold keys of the store.
+        if (!this.#newPlans.has(plan) || (await this.#hasJoined(plan).catch(() => true))) break;
+        await this.#removeLast(plan);
+      }
+      throw error;
+    }
+  }
+
+  /** A cluster without a map first gets units and shards. */
+  async #enrol(plans: readonly DevPlan[]): Promise<boolean> {
+    if ((await this.#callUntilResponse(service.query, {})).version === 0) {
+      await this.#callUntilResponse(service.allow, { prefix: Buffer.alloc(0), depth: 1 });
+      await this.#callUntilResponse(service.split, { keys: borders.map((key) => Buffer.from(key)) });
     }
     const peerAddresses: string[] = [];
-    for (const { addresses } of plans) {
-      const { group } = await call(
-        service.locate,
-        { key: Buffer.alloc(0) },
-        { ...this.#flags, endpoints: addresses },
-        this.terminal,
-      );
-      if (group <= 1) peerAddresses.push(...addresses.slice(0, 1).map(peerAddressOf));
-    }
-    if (peerAddresses.length > 0) await this.call(service.join, { peerAddresses });
+    for (const plan of plans)
+      if (!(await this.#hasJoined(plan)))
+        peerAddresses.push(...plan.addresses.slice(0, 1).map(peerAddressOf));
+    if (peerAddresses.length > 0) await this.#callUntilResponse(service.join, { peerAddresses });
     return peerAddresses.length > 0;
+  }
+
+  async #hasJoined({ addresses: endpoints }: DevPlan): Promise<boolean> {
+    const flags = { ...this.#flags, endpoints };
+    return hasJoined(await call(service.locate, { key: Buffer.alloc(0) }, flags, this.terminal));
   }
 }

@@ -23,6 +23,8 @@ export interface DevPlan {
   /** Addresses of the replicas for clients, in order of their ids, which start at 1. */
   readonly addresses: readonly string[];
   readonly spares: readonly SparePlan[];
+  /** Parent of the replicas' data directories, if they have any. */
+  readonly dataDirectory?: string | undefined;
   /** Undefined unless the engine is primary/backup. */
   readonly viewService: ViewServicePlan | undefined;
   /** For status requests. */
@@ -83,6 +85,7 @@ export function votingPlan(options: VotingPlanOptions): DevPlan {
       ...spare,
       commandLine: ['serve', ...spareFlags(options, spare.address, index)],
     })),
+    dataDirectory,
     viewService: undefined,
     credentials: tls?.credentials ?? {},
     peerCredentials: tls?.peerCredentials ?? {},

@@ -1,4 +1,8 @@
-import { ShardServiceService, type QueryResponse } from '../../../../gen/synod/shard/v1/shard.js';
+import {
+  ShardServiceService,
+  type LocateResponse,
+  type QueryResponse,
+} from '../../../../gen/synod/shard/v1/shard.js';
 import type { Viewer } from '../../../page/feed.js';
 import type { ClusterView, DevControls } from '../../../page/protocol.js';
 import { PageError } from '../../../page/site.js';
@@ -7,7 +11,7 @@ import { unaryCall } from '../../../rpc/channel.js';
 import { openClientChannel, type ClientCredentials } from '../../../rpc/client-channel.js';
 import { errorMessage } from '../../../runtime/errors.js';
 import type { DevCluster } from '../cluster.js';
-import type { DevGroups } from '../groups.js';
+import { hasJoined, type DevGroups } from '../groups.js';
 import { Panel } from './panel.js';
 
 const locateLimitMs = 5000;
@@ -35,9 +39,12 @@ export class Panels {
     return this.#shown;
   }
 
-  /** A running replica of a group that is not shown. */
-  get otherReplica(): string | undefined {
-    return this.#clusters.filter((cluster) => cluster !== this.#shown.cluster).flatMap(runningAddresses)[0];
+  /** A replica that responds, of a group that is not shown. */
+  otherReplica(): Promise<string | undefined> {
+    return this.#locate(this.#clusters.filter((cluster) => cluster !== this.#shown.cluster)).then(
+      ({ address }) => address,
+      () => undefined,
+    );
   }
 
   /** Returns a function that removes the viewer. */
@@ -63,24 +70,13 @@ export class Panels {
 
   /** Asks all replicas for their own maps, so that any group may be down. @throws PageError */
   async map(): Promise<QueryResponse> {
-    const channels = this.#clusters
-      .flatMap(runningAddresses)
-      .map((address) => openClientChannel(parseAddress(address), this.credentials));
     try {
-      const calls = channels.map((channel) =>
-        unaryCall(channel, ShardServiceService.locate)(
-          { key: Buffer.alloc(0) },
-          { timeoutMs: locateLimitMs },
-        ),
-      );
-      const { map } = await Promise.any(calls);
+      const { map } = await this.#locate(this.#clusters);
       if (map === undefined) throw new Error('the response has none');
       return map;
     } catch (error) {
       const cause: unknown = error instanceof AggregateError ? (error.errors[0] ?? 'none is running') : error;
       throw new PageError(503, `No replica has sent the map of the shards: ${errorMessage(cause)}.`);
-    } finally {
-      for (const channel of channels) channel.close();
     }
   }
 
@@ -95,6 +91,22 @@ export class Panels {
           );
     if (cluster === undefined) throw new PageError(409, `Group ${group} is not managed by this synod dev.`);
     return this.#panelOf(cluster);
+  }
+
+  /** Returns the first response of a replica that belongs to the user's store. @throws AggregateError */
+  async #locate(clusters: readonly DevCluster[]): Promise<LocateResponse & { readonly address: string }> {
+    using channels = new DisposableStack();
+    const ask = async (cluster: DevCluster, address: string) => {
+      const channel = openClientChannel(parseAddress(address), this.credentials);
+      channels.defer(() => channel.close());
+      const locate = unaryCall(channel, ShardServiceService.locate);
+      const located = await locate({ key: Buffer.alloc(0) }, { timeoutMs: locateLimitMs });
+      if (cluster !== this.first && !hasJoined(located)) throw new Error(`${address} has not joined yet`);
+      return { ...located, address };
+    };
+    return await Promise.any(
+      clusters.flatMap((cluster) => runningAddresses(cluster).map((address) => ask(cluster, address))),
+    );
   }
 
   get #clusters(): DevCluster[] {

@@ -49,13 +49,13 @@ export class DevSite {
       authenticate: () => this.#requireNoUsers(),
       calls: {
         read: (body) => this.#read('read', body),
-        write: (body) => forward('write', body, this.#bestReplica(), credentials.tls),
-        shards: (body) => forward('shards', body, this.#shardsReplica(), credentials.tls),
+        write: async (body) => forward('write', body, await this.#bestReplica(), credentials.tls),
+        shards: async (body) => forward('shards', body, await this.#shardsReplica(), credentials.tls),
         space: (body) => this.#read('space', body),
         value: (body) => this.#read('value', body),
         history: (body) => this.#read('history', body),
         leases: (body) => this.#read('leases', body),
-        undo: (body) => forward('undo', body, this.#bestReplica(), credentials.tls),
+        undo: async (body) => forward('undo', body, await this.#bestReplica(), credentials.tls),
         traffic: (body) => this.#read('traffic', body),
         group: (body) => actOnGroup(groups, this.#panels, body),
         dev: (body) => this.#act(parseBody(devAction, body)),
@@ -79,19 +79,19 @@ export class DevSite {
   }
 
   /** Only a replica that serves knows which groups respond. */
-  #shardsReplica(): string {
-    const { shown, otherReplica } = this.#panels;
-    const isServing = shown.view.members.some(({ health }) => health === 'serving');
-    return isServing || otherReplica === undefined ? this.#bestReplica() : otherReplica;
+  async #shardsReplica(): Promise<string> {
+    const isServing = this.#panels.shown.view.members.some(({ health }) => health === 'serving');
+    const other = isServing ? undefined : await this.#panels.otherReplica();
+    return other ?? this.#bestReplica();
   }
 
-  #bestReplica(): string {
+  async #bestReplica(): Promise<string> {
     const { members } = this.#panels.shown.view;
     const best =
       members.find(({ isLeader }) => isLeader) ??
       members.find(({ health }) => health === 'serving') ??
       members.find(({ health }) => health !== 'down');
-    const address = best?.address ?? this.#panels.otherReplica;
+    const address = best?.address ?? (await this.#panels.otherReplica());
     if (address === undefined) throw new PageError(503, 'No replica is responding.');
     return address;
   }
@@ -99,7 +99,7 @@ export class DevSite {
   /** Asks a second replica if the first one turns out to hang. */
   async #read(name: keyof typeof limitsMs, body: unknown): Promise<unknown> {
     const { tls } = this.plan.credentials;
-    const first = this.#bestReplica();
+    const first = await this.#bestReplica();
     const { shown } = this.#panels;
     const hung = new AbortController();
     const watch = setInterval(() => {
@@ -110,7 +110,7 @@ export class DevSite {
       return await forward(name, body, first, tls, hung.signal);
     } catch (error) {
       if (!hung.signal.aborted) throw error;
-      return await forward(name, body, this.#bestReplica(), tls);
+      return await forward(name, body, await this.#bestReplica(), tls);
     } finally {
       clearInterval(watch);
     }
