@@ -1,3 +1,4 @@
+import { TLSSocket } from 'node:tls';
 import type { AccessControl } from '../../api/access/access-control.js';
 import type { Health } from '../../api/admin/health.js';
 import { statusMethod } from '../../api/admin/methods.js';
@@ -18,7 +19,8 @@ import type { Logger } from '../../runtime/logger.js';
 import type { ListenerTls } from '../../tls/listener.js';
 import type { Monitoring } from '../monitoring/monitoring.js';
 import { PeerCounters } from '../monitoring/peer-counters.js';
-import type { ReplicaTls } from '../tls.js';
+import type { Given } from '../../bootstrap/members.js';
+import type { ReplicaTls, TlsOptions } from '../tls.js';
 import { mount } from './mount.js';
 import { loadDescriptors, serveHealthAndReflection } from './operator-services.js';
 import { statusAndPage, type PageSetting } from './page.js';
@@ -80,10 +82,13 @@ export async function serveClientServices(
     listings,
     isGatewayOff = false,
     isAlarmUnhealthy = false,
-  }: { readonly logger: Logger; readonly isGatewayOff?: boolean; readonly isAlarmUnhealthy?: boolean } & Pick<
-    EtcdSettings,
-    'watches' | 'maxRequestBytes' | 'listings'
-  >,
+    tls: clientTls,
+  }: {
+    readonly logger: Logger;
+    readonly isGatewayOff?: boolean;
+    readonly isAlarmUnhealthy?: boolean;
+  } & Given<Pick<TlsOptions, 'tls'>> &
+    Pick<EtcdSettings, 'watches' | 'maxRequestBytes' | 'listings'>,
   monitoring: Monitoring,
   access: AccessControl | undefined,
   tls: Pick<ReplicaTls, 'clients' | 'peers'>,
@@ -134,8 +139,11 @@ export async function serveClientServices(
     (showsPrefixes) =>
       monitoring.metricsPage({ replica, tls, peers, bytes, watches: watches?.count, feed, showsPrefixes }),
     isGatewayOff ? undefined : gateway,
-    ({ authorization, connection }) =>
-      access?.readsAllKeys({ metadata: metadataOf({ authorization }), connection }) ?? true,
+    ({ authorization, connection }) => {
+      // A listener without TLS, such as that for metrics, admits those whom the certificates are meant to keep out.
+      if (clientTls?.ca !== undefined && !(connection instanceof TLSSocket)) return false;
+      return access?.readsAllKeys({ metadata: metadataOf({ authorization }), connection }) ?? true;
+    },
     isAlarmUnhealthy,
   );
   pageSetting.metricsServer?.serveHttp((_, response) => response.writeHead(404).end(), pageAt);

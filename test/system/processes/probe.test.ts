@@ -1,10 +1,15 @@
 import { expect } from 'chai';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
+import type { IncomingMessage } from 'node:http';
+import { get } from 'node:https';
+import { text } from 'node:stream/consumers';
 import { KVService, RangeRequest } from '../../../gen/etcdserverpb/rpc.js';
 import { peerAddressOf } from '../../../src/server/addresses.js';
 import { forClient, forLoopback, TestAuthority } from '../../support/certificates.js';
 import { freePorts } from '../../support/free-ports.js';
+import { runClient } from '../../support/run-client.js';
 import { hangLimitMs } from '../../support/run-settings.js';
 import { until } from '../../support/until.js';
 import { callAt } from '../../support/users.js';
@@ -60,6 +65,20 @@ describe('the probes of the container', () => {
     expect(await statusOf('/v3/kv/range', { method: 'POST', body: '{"key":"YQ=="}' })).to.be.within(404, 405);
     const range = callAt(address)(KVService.range, RangeRequest.decode(new Uint8Array()));
     expect(await range.catch(String)).to.include('UNIMPLEMENTED');
+  });
+
+  it('find no prefix of a quota at --metrics-listen, unlike a scraper with a certificate', async () => {
+    const { cert, key } = trusted.issue('scraper', forClient).identity;
+    const flags = ['--endpoints', `127.0.0.1:${port}`, '--ca', trusted.ca, '--cert', cert, '--key', key];
+    for (const line of ['quota set acme/ --keys 10 --write-rate 1MiB', 'put acme/key value'])
+      expect((await runClient([...line.split(' '), ...flags])).exitCode).to.equal(0);
+    const plain = await (await fetch(`http://127.0.0.1:${metricsPort}/metrics`)).text();
+    expect(plain).to.include('synod_prefix_quota_limit{prefix="#1",resource="keys"} 10');
+    expect(plain).not.to.include('acme');
+    const files = { ca: readFileSync(trusted.ca), cert: readFileSync(cert), key: readFileSync(key) };
+    const request = get(`https://127.0.0.1:${port}/metrics`, { ...files, allowPartialTrustChain: true });
+    const [response] = (await once(request, 'response')) as [IncomingMessage];
+    expect(await text(response)).to.include('synod_prefix_quota_limit{prefix="acme/",resource="keys"} 10');
   });
 
   it('show a replica as alive without certificates, but not while it is stopped or after its exit', async () => {
