@@ -34,6 +34,13 @@ export const silenceText = (group: number): string =>
 /** A response to `Balance`, its refusal, or undefined after a timeout. */
 type Report = BalanceResponse | CallError | undefined;
 
+/** The sentences about the groups that do not respond; undefined if they are unknown. */
+export function silenceNotes(silentGroups: readonly number[] | undefined): string[] {
+  if (silentGroups === undefined) return ['It is unknown whether the other groups respond.'];
+  if (silentGroups.length === 0) return ['All groups respond.'];
+  return silentGroups.map((group) => `Warning: ${silenceText(group)}.`);
+}
+
 function silentGroupsOf(report: Report, { group, isServing }: Vantage): readonly number[] {
   if (report !== undefined && !(report instanceof CallError)) return report.silentGroups;
   const isLost = report === undefined || ['NOT_PROPOSED', 'OUTCOME_UNKNOWN'].includes(report.reason);
@@ -42,12 +49,10 @@ function silentGroupsOf(report: Report, { group, isServing }: Vantage): readonly
 }
 
 function notesOf(report: Report, silentGroups: readonly number[]): string[] {
-  if (silentGroups.length > 0) return silentGroups.map((group) => `Warning: ${silenceText(group)}.`);
+  if (silentGroups.length > 0) return silenceNotes(silentGroups);
   if (report instanceof CallError && report.code === 'PERMISSION_DENIED')
     return ['Only the role root sees whether the other groups respond.'];
-  if (report === undefined || report instanceof CallError)
-    return ['It is unknown whether the other groups respond.'];
-  return ['All groups respond.'];
+  return silenceNotes(report instanceof CallError ? undefined : report?.silentGroups);
 }
 
 export function groupHealth(

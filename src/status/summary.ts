@@ -13,6 +13,7 @@ import {
   worstFinding,
   type Finding,
 } from './findings.js';
+import { silenceNotes } from './groups.js';
 import {
   answersOf,
   areLinked,
@@ -37,7 +38,9 @@ type Outage =
   | 'no-space'
   | 'electing'
   | 'upgrading'
-  | 'no-primary';
+  | 'no-primary'
+  | 'group-down'
+  | 'groups-unknown';
 
 /** The state of a cluster in words. The texts can contain what replicas have sent: escape them. */
 export interface Summary {
@@ -78,9 +81,9 @@ const outage = (state: Summary['state'], voters: number, detail: string, headlin
   mayFail: 0,
 });
 
-/** Whether the cluster cannot execute writes now. One that a move has closed to clients can, so it has no outage. */
+/** Whether the cluster cannot execute all writes now, or may not. One that a move has closed to clients can, so it has no outage. */
 export const isOutage = ({ severity, state }: Summary): boolean =>
-  severity === 'critical' || state === 'electing';
+  severity === 'critical' || state === 'electing' || state === 'groups-unknown';
 
 const numerals = ['zero', 'one', 'two', 'three', 'four', 'five', 'six', 'seven'];
 
@@ -105,6 +108,20 @@ function ofOneGroup({ headline, tolerance, detail, ...rest }: Summary): Summary 
     tolerance: ofGroup(tolerance),
     detail: detail.replace(nothingToDo, '').trim(),
   };
+}
+
+/**
+ * Extends the summary of one group to the cluster. An outage of that group remains the state.
+ * @param silentGroups undefined if they are unknown
+ */
+export function withOtherGroups(own: Summary, silentGroups: readonly number[] | undefined): Summary {
+  if (silentGroups?.length === 0) return own;
+  const detail = [own.detail, ...silenceNotes(silentGroups)].join(' ').trim();
+  if (own.severity === 'critical') return { ...own, detail };
+  if (silentGroups !== undefined) return { ...own, state: 'group-down', severity: 'critical', detail };
+  return isOutage(own)
+    ? { ...own, detail }
+    : { ...own, state: 'groups-unknown', severity: 'warning', detail };
 }
 
 function summarizeAnswers(answers: readonly ReachableStatus[]): Summary {

@@ -144,8 +144,14 @@ describe('synod quota', () => {
       await groups.allow('shop/');
       await groups.join(2);
       const lost = mock.method(MapCopies.prototype, 'send', () => Promise.reject(new Error('lost'))).mock;
-      const partial = await run(address, 'quota set s --keys 1').finally(() => lost.restore());
-      expect(partial.stderr).to.match(/group 2 .* not upgraded/s);
+      try {
+        const partial = await run(address, 'quota set s --keys 1');
+        expect(partial.stderr).to.match(/group 2 .* not upgraded/s);
+        expect(partial.exitCode).to.equal(2);
+        expect(await synod(address, 'status')).to.include('All groups respond.');
+      } finally {
+        lost.restore();
+      }
     }));
 
   it('reports a removal whose first response was lost', () =>

@@ -12,7 +12,7 @@ const synodAt = (groups: Groups) => async (line: string) => {
     '--endpoints',
     groups.endpoints(1).join(),
   ]);
-  return exitCode === 0 ? stdout : `${exitCode} ${stderr}`;
+  return exitCode === 0 ? stdout : `${exitCode} ${stderr}${stdout}`;
 };
 
 describe('synod group and synod shard', () => {

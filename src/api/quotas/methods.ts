@@ -48,7 +48,8 @@ export function quotaMethods(
     checkCopyAccess(call, replica.administration);
     queries?.router.checkInCluster();
     const reports = new QuotaReports();
-    const silentGroups: number[] = [];
+    const downGroups: number[] = [];
+    const outdatedGroups: number[] = [];
     const ownReport = quotaReportOf(local);
     reports.add(ownReport);
     const addGroup = async (group: number): Promise<unknown> =>
@@ -57,15 +58,15 @@ export function quotaMethods(
           const report = UsagePart.decode(bytes).quotas;
           reports.add(report);
           // A group that has not taken the quotas yet responds, but counts nothing.
-          if (report === undefined && ownReport !== undefined) silentGroups.push(group);
-          else if (hasHeadroom(ownReport?.quotas) && !hasHeadroom(report?.quotas)) silentGroups.push(group);
+          if (report === undefined && ownReport !== undefined) outdatedGroups.push(group);
+          else if (hasHeadroom(ownReport?.quotas) && !hasHeadroom(report?.quotas)) outdatedGroups.push(group);
         },
-        () => silentGroups.push(group),
+        () => downGroups.push(group),
       );
     const others = mapOf(local.sharding).groups.filter(({ number }) => number !== local.number);
     await Promise.all(others.map(({ number }) => addGroup(number)));
-    silentGroups.sort((one, other) => one - other);
-    return withVisibleQuotas({ quotas: reports.quotas, silentGroups }, call);
+    const silentGroups = [...downGroups, ...outdatedGroups].sort((one, other) => one - other);
+    return withVisibleQuotas({ quotas: reports.quotas, silentGroups, outdatedGroups }, call);
   }
 
   const forAdmins: Traits = { permission: 'admin', recheck: 'by-task', isPatient: true };

@@ -3,6 +3,7 @@ import { KVService } from '../../../gen/etcdserverpb/rpc.js';
 import { presentRevision } from '../archive/present.js';
 import type { ClientFlags } from '../client.js';
 import { CommandFailure, type ExitCode } from '../errors.js';
+import { probeGroups, reportSilence } from '../shards/all-groups.js';
 import { queryMap } from '../shards/calls.js';
 import { printResult, type Terminal } from '../terminal.js';
 import { call } from '../usage/call.js';
@@ -18,7 +19,13 @@ export async function compactCommand(
   const text = compacted
     ? `compacted the history before revision ${revision}\n`
     : `the history before revision ${revision} is already compacted\n`;
-  return printResult(terminal, flags, { revision, compacted }, text);
+  printResult(terminal, flags, { revision, compacted }, text);
+  return reportSilence(
+    await probeGroups(flags, terminal),
+    'some history is not compacted yet',
+    flags,
+    terminal,
+  );
 }
 
 /** Returns false if there was nothing to do. That is no error, because a scheduled job meets it whenever the cluster is idle. */

@@ -2,8 +2,9 @@ import { randomUUID } from 'node:crypto';
 import { QuotaServiceService as service, type ListResponse } from '../../../gen/synod/quota/v1/quota.js';
 import { realClock } from '../../nodejs/clock.js';
 import type { ClientFlags } from '../client.js';
-import { wrongUsage, type ExitCode } from '../errors.js';
+import { exitCodes, wrongUsage, type ExitCode } from '../errors.js';
 import { joinLines } from '../layout.js';
+import { downGroupsOf, probeGroups, reportSilence } from '../shards/all-groups.js';
 import { keyText, pollMs } from '../shards/calls.js';
 import { printResult, type Terminal } from '../terminal.js';
 import { call } from '../usage/call.js';
@@ -18,18 +19,22 @@ interface SetFlags extends ClientFlags {
 
 const pollsBeforeNote = 10;
 
-function print({ quotas, silentGroups }: ListResponse, flags: ClientFlags, terminal: Terminal): ExitCode {
-  if (!flags.json)
-    for (const group of silentGroups)
-      terminal.note(
-        `warning: group ${group} does not respond or is not upgraded; its use is missing, and it may not have the quotas yet`,
-      );
+const notEverywhere = 'the change is stored, but is not in effect in every group yet';
+
+/** @param consequence of a group that does not respond */
+function print(listed: ListResponse, consequence: string, flags: ClientFlags, terminal: Terminal): ExitCode {
+  const { quotas, silentGroups, outdatedGroups } = listed;
   const lines = quotas.length === 0 ? ['no quotas'] : quotaTable(quotas, silentGroups.length === 0);
-  return printResult(terminal, flags, { quotas: quotas.map(quotaJson), silentGroups }, joinLines(lines));
+  printResult(terminal, flags, { quotas: quotas.map(quotaJson), silentGroups }, joinLines(lines));
+  const exitCode = reportSilence(downGroupsOf(listed), consequence, flags, terminal);
+  if (!flags.json)
+    for (const group of outdatedGroups)
+      terminal.note(`warning: ${consequence}, because group ${group} is behind, or is not upgraded`);
+  return outdatedGroups.length > 0 ? exitCodes.unreachable : exitCode;
 }
 
 export async function listCommand(flags: ClientFlags, terminal: Terminal): Promise<ExitCode> {
-  return print(await call(service.list, {}, flags, terminal), flags, terminal);
+  return print(await call(service.list, {}, flags, terminal), 'some use is missing', flags, terminal);
 }
 
 export async function setCommand(text: string, flags: SetFlags, terminal: Terminal): Promise<ExitCode> {
@@ -52,7 +57,7 @@ export async function setCommand(text: string, flags: SetFlags, terminal: Termin
     const listed = await call(service.list, {}, flags, terminal);
     const quotas = listed.quotas.filter((quota) => quota.prefix.equals(prefix));
     const isCounting = quotas.some(({ uses }) => uses.some((use) => use.isCounting));
-    if (!isCounting) return print({ ...listed, quotas }, flags, terminal);
+    if (!isCounting) return print({ ...listed, quotas }, notEverywhere, flags, terminal);
     if (polls === pollsBeforeNote && !flags.json)
       terminal.note('the quota is set; the cluster counts its keys, and continues after Ctrl-C');
     await realClock.sleep(pollMs);
@@ -62,5 +67,6 @@ export async function setCommand(text: string, flags: SetFlags, terminal: Termin
 export async function removeCommand(text: string, flags: ClientFlags, terminal: Terminal): Promise<ExitCode> {
   const prefix = Buffer.from(text);
   await call(service.remove, { prefix }, flags, terminal, randomUUID());
-  return printResult(terminal, flags, { removed: text }, `removed the quota of ${keyText(prefix)}\n`);
+  printResult(terminal, flags, { removed: text }, `removed the quota of ${keyText(prefix)}\n`);
+  return reportSilence(await probeGroups(flags, terminal), notEverywhere, flags, terminal);
 }

@@ -1,10 +1,8 @@
 import { ShardServiceService as service, type BalanceResponse } from '../../../gen/synod/shard/v1/shard.js';
 import { CallError } from '../../rpc/call-error.js';
-import { groupHealth, silenceText } from '../../status/groups.js';
-import type { ReachableStatus } from '../../status/report.js';
+import { silenceText } from '../../status/groups.js';
 import type { ClientFlags } from '../client.js';
 import type { ExitCode } from '../errors.js';
-import { counted } from '../format.js';
 import { joinLines } from '../layout.js';
 import { callAnyReplica } from '../member/calls.js';
 import { printResult, type Terminal } from '../terminal.js';
@@ -19,38 +17,12 @@ export async function balanceIfPermitted(
   return response instanceof CallError ? undefined : response;
 }
 
-const hotLines = ({ loads }: BalanceResponse): string[] =>
+export const hotLines = ({ loads }: BalanceResponse): string[] =>
   loads
     .filter(({ isHot }) => isHot)
     .map(
       ({ start }) => `the shard at ${keyText(start)} exceeds a group's share, and its load is in one unit`,
     );
-
-export interface GroupNotes {
-  readonly heading: string;
-  readonly sentences: readonly string[];
-}
-
-/** What `synod status` adds in a cluster of several groups. @param asked the replica to ask */
-export async function groupNotes(
-  { endpoint, serving }: ReachableStatus,
-  given: ClientFlags,
-  terminal: Terminal,
-): Promise<GroupNotes | undefined> {
-  const flags = { ...given, endpoints: [endpoint] };
-  const located = await callAnyReplica(service.locate, { key: Buffer.alloc(0) }, flags, terminal);
-  if (located instanceof CallError || located?.map === undefined || located.map.groups.length < 2)
-    return undefined;
-  const { groups, shards } = located.map;
-  const own = shards.filter(({ group }) => group === located.group).length;
-  const balance = serving ? await callAnyReplica(service.balance, {}, flags, terminal) : undefined;
-  const { notes } = groupHealth(located.map, balance, { group: located.group, isServing: serving });
-  const hot = balance === undefined || balance instanceof CallError ? [] : hotLines(balance);
-  return {
-    heading: `This is group ${located.group} of ${groups.length}, with ${own} of ${counted(shards.length, 'shard')}:`,
-    sentences: [...notes, ...hot.map((line) => `Warning: ${line}.`)],
-  };
-}
 
 /** @throws CommandFailure */
 export async function balanceCommand(

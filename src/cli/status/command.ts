@@ -4,11 +4,11 @@ import { CommandFailure, exitCodes, type ExitCode } from '../errors.js';
 import type { ClientFlags } from '../client.js';
 import { printJson, type Terminal } from '../terminal.js';
 import { answersOf } from '../../status/members.js';
-import { isOutage, nothingToDo, summarize } from '../../status/summary.js';
+import { isOutage, nothingToDo, summarize, withOtherGroups, type Summary } from '../../status/summary.js';
 import { Surveyor, type Survey } from '../../status/survey.js';
 import { lineWidth, wrap } from '../layout.js';
-import { groupNotes, type GroupNotes } from '../shards/balance.js';
 import { noReplicaReachable } from './fetch.js';
+import { groupNotes, type GroupNotes } from './group-notes.js';
 import { overviewLines } from './overview.js';
 import { restorableLines } from './restorable.js';
 import { mainProblems, statusTable } from './table.js';
@@ -46,7 +46,7 @@ export async function statusCommand(flags: StatusFlags, terminal: Terminal): Pro
   const fetchNotes = async ({ replicas, discovered }: ClusterStatus): Promise<GroupNotes | undefined> => {
     const answers = answersOf([...replicas, ...discovered]);
     const asked = answers.find(({ serving }) => serving) ?? answers[0];
-    if (json || viewService !== undefined || asked === undefined) return undefined;
+    if (viewService !== undefined || asked === undefined) return undefined;
     return groupNotes(asked, { ...flags, timeout: timeoutMs }, terminal);
   };
   try {
@@ -59,13 +59,17 @@ export async function statusCommand(flags: StatusFlags, terminal: Terminal): Pro
       return exitCodes.done;
     }
     const status = await fetchCluster();
-    printOnce(status, await fetchNotes(status), flags, terminal);
-    return isOutage(summarize([...status.replicas, ...status.discovered]))
-      ? exitCodes.unreachable
-      : exitCodes.done;
+    const notes = await fetchNotes(status);
+    printOnce(status, notes, flags, terminal);
+    return isOutage(summaryOf(status, notes)) ? exitCodes.unreachable : exitCodes.done;
   } finally {
     surveyor.close();
   }
+}
+
+function summaryOf({ replicas, discovered }: ClusterStatus, notes: GroupNotes | undefined): Summary {
+  const own = summarize([...replicas, ...discovered]);
+  return notes === undefined ? own : withOtherGroups(own, notes.silentGroups);
 }
 
 function printOnce(
@@ -98,7 +102,7 @@ function frameOf(status: ClusterStatus, isWide: boolean, notes?: GroupNotes): Fr
     ? statusTable(all).trimEnd().split('\n')
     : [...overviewLines(all), ...mainProblems(all).flatMap(fit)];
   return {
-    json: { ...status, summary },
+    json: { ...status, summary: summaryOf(status, notes) },
     lines: [
       ...(notes === undefined ? [] : [notes.heading, '']),
       ...(all.length === 0

@@ -8,13 +8,13 @@ import {
   type SpaceRequest,
 } from '../../../gen/synod/usage/v1/usage.js';
 import { printable } from '../../runtime/printable.js';
-import { silenceText } from '../../status/groups.js';
 import { describeCause } from '../../status/held-back.js';
 import type { ClientFlags } from '../client.js';
 import { exitCodes, type ExitCode } from '../errors.js';
 import { formatSize } from '../format.js';
 import { joinLines } from '../layout.js';
 import { quotaJson, quotaSection } from '../quota/output.js';
+import { reportSilence } from '../shards/all-groups.js';
 import { keyFields, keyText } from '../shards/calls.js';
 import { watchStatus, type Frame } from '../status/watch.js';
 import { printResult, type Terminal } from '../terminal.js';
@@ -69,10 +69,8 @@ export async function duCommand(prefix: string, flags: UsageFlags, terminal: Ter
     prefixes.reduce((sum, { bytes, historyBytes }) => sum + bytes + historyBytes, 0) <
     total.bytes + total.historyBytes;
   const rows = [...prefixes.flatMap(rowsOf), row(total, isCut ? 'total, with smaller prefixes' : 'total')];
-  if (!flags.json)
-    for (const group of silentGroups)
-      terminal.note(`warning: keys are missing, because ${silenceText(group)}`);
-  const exitCode = printResult(
+  const exitCode = reportSilence(silentGroups, 'keys are missing', flags, terminal);
+  printResult(
     terminal,
     flags,
     {
@@ -86,7 +84,7 @@ export async function duCommand(prefix: string, flags: UsageFlags, terminal: Ter
       ...quotaSection(quotas, silentGroups.length === 0),
     ]),
   );
-  return silentGroups.length > 0 ? exitCodes.unreachable : exitCode;
+  return exitCode;
 }
 
 const noRates: Rates = { name: Buffer.alloc(0), reads: 0, writes: 0, bytes: 0 };

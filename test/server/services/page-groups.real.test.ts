@@ -42,7 +42,7 @@ describe('the groups on the page and in the commands', () => {
       expect(await pageStates(2, 'root')).to.equal('active,active,down');
       expect(await pageStates(2, 'shop')).to.equal('unknown,active,unknown');
       expect(await listedStates('shop')).to.equal('active,unknown,unknown');
-      expect(await synod(2, 'shop', 'status')).to.include('Only the role root sees');
+      expect(await synod(2, 'shop', 'status')).to.include('group 3 does not respond');
       expect(await synod(2, 'root', 'status --json')).not.to.match(/No action is needed|The cluster can/);
 
       await groups.stop(1);

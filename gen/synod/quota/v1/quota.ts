@@ -53,6 +53,8 @@ export interface ListResponse {
   quotas: QuotaStatus[];
   /** Their use is missing. */
   silentGroups: number[];
+  /** Those of `silent_groups` that respond, but have not taken the quotas yet. */
+  outdatedGroups: number[];
 }
 
 /** QuotaStatus is a quota with its use. Each limit holds in each group by itself, and 0 means none. */
@@ -324,7 +326,7 @@ export const ListRequest: MessageFns<ListRequest> = {
 };
 
 function createBaseListResponse(): ListResponse {
-  return { quotas: [], silentGroups: [] };
+  return { quotas: [], silentGroups: [], outdatedGroups: [] };
 }
 
 export const ListResponse: MessageFns<ListResponse> = {
@@ -335,6 +337,13 @@ export const ListResponse: MessageFns<ListResponse> = {
     if (message.silentGroups.length !== 0) {
       writer.uint32(18).fork();
       for (const v of message.silentGroups) {
+        writer.uint32(v);
+      }
+      writer.join();
+    }
+    if (message.outdatedGroups.length !== 0) {
+      writer.uint32(26).fork();
+      for (const v of message.outdatedGroups) {
         writer.uint32(v);
       }
       writer.join();
@@ -374,6 +383,24 @@ export const ListResponse: MessageFns<ListResponse> = {
               const end2 = reader.uint32() + reader.pos;
               while (reader.pos < end2) {
                 message.silentGroups.push(reader.uint32());
+              }
+
+              continue;
+            }
+
+            break;
+          }
+          case 3: {
+            if (tag === 24) {
+              message.outdatedGroups.push(reader.uint32());
+
+              continue;
+            }
+
+            if (tag === 26) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.outdatedGroups.push(reader.uint32());
               }
 
               continue;

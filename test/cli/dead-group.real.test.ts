@@ -1,0 +1,65 @@
+import { expect } from 'chai';
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { Summary } from '../../src/status/summary.js';
+import { Groups } from '../support/groups.js';
+import { writeUsers } from '../support/page-users.js';
+import { runClient } from '../support/run-client.js';
+
+const synod = (groups: Groups, line: string, ...flags: string[]) =>
+  runClient([...line.split(' '), '--endpoints', groups.endpoints(1).join(), ...flags]);
+
+async function verdictOf(groups: Groups, ...flags: string[]) {
+  const { exitCode, stdout } = await synod(groups, 'status --json', ...flags);
+  const { summary } = JSON.parse(stdout) as { summary: Summary };
+  return { exitCode, ...summary };
+}
+
+async function spread(groups: Groups): Promise<void> {
+  await groups.allow('t/');
+  await groups.join(2);
+  await groups.move('t/a/', 2);
+}
+
+const healthy = { exitCode: 0, state: 'healthy', severity: 'ok' };
+const groupDown = { exitCode: 2, state: 'group-down', severity: 'critical' };
+
+describe('the commands for all groups, while one is down', () => {
+  it('report neither health nor success, from the first moment until it is back', () =>
+    Groups.with({ groups: 2 }, async (groups) => {
+      const lines = ['status', 'quota set t/ --keys 9', 'quota list', 'quota remove t/', 'compact current'];
+      await spread(groups);
+      await groups.stop(2);
+      const verdict = await verdictOf(groups);
+      expect(verdict).to.include(groupDown);
+      expect(verdict.detail).to.include('group 2 does not respond');
+      for (const line of lines) {
+        const { exitCode, stdout, stderr } = await synod(groups, line, '--timeout', '2s');
+        expect(stdout + stderr, line).to.include('group 2 does not respond');
+        expect(exitCode, line).to.equal(2);
+      }
+      for (const line of [...lines.slice(1, -1), 'compact 1'])
+        expect((await synod(groups, line, '--json')).exitCode, line).to.equal(2);
+
+      await groups.start(2);
+      await groups.clerk().put('t/a/1', 'value');
+      for (const line of lines) expect((await synod(groups, line)).exitCode, line).to.equal(0);
+      expect(await verdictOf(groups)).to.include(healthy);
+    }));
+
+  it('give the same verdict to a user without the role root', () => {
+    let access = '';
+    const prepare = async (directory: string): Promise<void> => {
+      access = await writeUsers(directory);
+      await writeFile(join(directory, 'shop'), 'shop', { mode: 0o600 });
+    };
+    return Groups.with({ groups: 2, prepare, optionsOf: () => ({ access }) }, async (groups) => {
+      const asShop = ['--token-file', join(groups.directory, 'shop')];
+      groups.credentials = { token: 'root' };
+      await spread(groups);
+      expect(await verdictOf(groups, ...asShop)).to.include(healthy);
+      await groups.stop(2);
+      expect(await verdictOf(groups, ...asShop)).to.include(groupDown);
+    });
+  });
+});
