@@ -13,7 +13,7 @@ const busy = 'the trail is busy';
 
 /** Runs `body` while the trail behind an endpoint has as many searches as it accepts. */
 async function whileBusy(endpoint: string, body: () => Promise<void>): Promise<void> {
-  const disk = Promise.withResolvers<void>();
+  const disk = Promise.withResolvers<undefined>();
   const flush = mock.method(TrailWriter.prototype, 'flush', () => disk.promise);
   const revisions = { fromRevision: 2, toRevision: 2 };
   const request = { key: Buffer.from('t/'), isPrefix: true, limit: 1, revisions };
@@ -23,7 +23,7 @@ async function whileBusy(endpoint: string, body: () => Promise<void>): Promise<v
     await body();
   } finally {
     flush.mock.restore();
-    disk.resolve();
+    disk.resolve(undefined);
     await Promise.all(searches);
   }
 }
@@ -33,7 +33,10 @@ function withTrailIn(group: number, body: (groups: Groups) => Promise<void>): Pr
   return Groups.with(
     {
       groups: group,
-      prepare: async (path) => void (directory = join(path, 'trail')),
+      prepare: (path) => {
+        directory = join(path, 'trail');
+        return Promise.resolve();
+      },
       optionsOf: (number) => (number === group ? { trail: { directory } } : {}),
     },
     body,
