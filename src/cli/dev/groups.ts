@@ -5,7 +5,6 @@ import { join } from 'node:path';
 import { ShardServiceService as service, type LocateResponse } from '../../../gen/synod/shard/v1/shard.js';
 import { errorMessage } from '../../runtime/errors.js';
 import { peerAddressOf, peerPortOffset } from '../../server/addresses.js';
-import { rootGroup } from '../../state/shards/map.js';
 import type { ClientFlags } from '../client.js';
 import { loopbackAddresses } from '../flags.js';
 import { NoResponse } from '../member/calls.js';
@@ -52,7 +51,7 @@ export function furtherGroups(first: VotingPlanOptions, port: number): DevPlan[]
 }
 
 /** Until then, a further cluster is a store of its own, and counts itself as the first group. */
-export const hasJoined = ({ group }: LocateResponse): boolean => group > rootGroup;
+export const hasJoined = ({ group }: LocateResponse): boolean => group > 1;
 
 /** Longer than an election, and shorter than the page waits. */
 const outageCheckMs = 3000;
