@@ -163,7 +163,9 @@ describe('a restore of several groups', () => {
 
       await synod('group', 'add', two.address, '--endpoints', one.address);
       expect((await two.client.leaseTimeToLive({ ID, keys: false })).grantedTTL).to.equal(600n);
-      expect(await synod('status', ...atTwo)).not.to.include('waits to join');
+      const added = await runClient(['status', ...atTwo]);
+      expect(added.stdout).to.include('group 3 does not respond').and.not.include('waits to join');
+      expect(added.exitCode).to.equal(exitCodes.unreachable);
     }));
 
   it('takes the newer keys and borders of the intact groups if group 1 is lost', () =>

@@ -52,10 +52,14 @@ describe('a store that outgrows one group', () => {
     const atRoot = (...words: string[]) => synod(...words, '--endpoints', root.addresses.join());
     const leaderOf = ({ addresses }: FlaggedCluster) =>
       until('the group has a leader', hangLimitMs, async () => {
-        const { exitCode, stdout } = await runClient(['status', '--json', '--endpoints', addresses.join()]);
-        if (exitCode !== 0) return undefined;
-        const { replicas } = JSON.parse(stdout) as { replicas: { leader?: { id: number } | null }[] };
-        return replicas.every(({ leader }) => leader) ? replicas[0]!.leader!.id : undefined;
+        const { stdout } = await runClient(['status', '--json', '--endpoints', addresses.join()]);
+        // The exit code also depends on the other groups, which can be vacant.
+        if (!stdout.includes('"serving"')) return undefined;
+        const { replicas } = JSON.parse(stdout) as {
+          replicas: { serving?: boolean; leader?: { id: number } | null }[];
+        };
+        const isLed = replicas.every(({ leader }) => leader) && replicas.some(({ serving }) => serving);
+        return isLed ? replicas[0]!.leader!.id : undefined;
       });
     const acknowledged: string[] = [];
     let transactions = 0;
