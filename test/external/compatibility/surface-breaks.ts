@@ -7,4 +7,10 @@ export interface Break {
 }
 
 /** Each entry needs an upgrade step in the changelog. */
-export const breaks: readonly Break[] = [];
+export const breaks: readonly Break[] = [
+  {
+    release: '5e7e1b5a',
+    reason: 'A lease id that is undefined is rejected, so a step needs null to say that a key has no lease.',
+    findings: ['Step.leaseId can now be null'],
+  },
+];
