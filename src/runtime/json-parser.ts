@@ -56,8 +56,17 @@ const expectations = {
   comma: '","',
 };
 
-/** These bound the memory of one result. The length has room for the base64 of the largest value that a cluster can store. */
-export const jsonLimits = { length: 16 * 2 ** 20, values: 250_000, depth: 64 };
+/** These bound the memory of one result. */
+export interface JsonLimits {
+  readonly length: number;
+  readonly values: number;
+  readonly depth: number;
+}
+
+const noLimits: JsonLimits = { length: Infinity, values: Infinity, depth: Infinity };
+
+/** Those of the data that a command reads. The length has room for the base64 of the largest value that a cluster can store. */
+export const jsonLimits: JsonLimits = { length: 16 * 2 ** 20, values: 250_000, depth: 64 };
 
 /** Tools of Windows leave byte order marks and Ctrl-Z where they join files. */
 const ignored = new Set([' ', '\t', '\ufeff', '\x1a']);
@@ -81,6 +90,7 @@ export class JsonParser {
    * @param splitField if a result has an array in this field, its elements are yielded first, and the result has an empty array
    */
   constructor(
+    private readonly limits: JsonLimits,
     private readonly splitsArrays = false,
     private readonly splitField?: string,
   ) {}
@@ -124,7 +134,7 @@ export class JsonParser {
   /** Returns the value that a token completes. */
   #take(token: string): JsonNode | undefined {
     this.#heldLength += token.length;
-    if (this.#heldLength > jsonLimits.length) throw this.#exceeded(`${jsonLimits.length / 2 ** 20} MiB`);
+    if (this.#heldLength > this.limits.length) throw this.#exceeded(`${this.limits.length / 2 ** 20} MiB`);
     const container = this.#open.at(-1);
     if (this.#mayClose && token === container?.closer) return this.#close(container);
     if (this.#expected === 'value' || container === undefined) return this.#beginValue(token);
@@ -141,11 +151,11 @@ export class JsonParser {
   #beginValue(token: string): JsonNode | undefined {
     const line = this.#line;
     this.#heldValues += 1;
-    if (this.#heldValues > jsonLimits.values) throw this.#exceeded(`${jsonLimits.values} values`);
+    if (this.#heldValues > this.limits.values) throw this.#exceeded(`${this.limits.values} values`);
     if (token.startsWith('"')) return { value: this.#stringOf(token), line };
     if (token.length > 1 || /\d/.test(token)) return { value: JSON.parse(token), line };
     if (token !== '{' && token !== '[') throw this.#unexpected(token);
-    if (this.#open.length === jsonLimits.depth) throw this.#exceeded(`${jsonLimits.depth} levels`);
+    if (this.#open.length === this.limits.depth) throw this.#exceeded(`${this.limits.depth} levels`);
     const isSplit = token === '[' && this.#isAtSplitArray();
     const children = isSplit ? undefined : new Map<PropertyKey, JsonNode>();
     const container: Container = { closer: token === '{' ? '}' : ']', line, children, member: undefined };
@@ -229,8 +239,8 @@ export class JsonParser {
 }
 
 /** Parses a text with exactly one value. @throws JsonError */
-export function parseJson(text: string): JsonNode {
-  const parser = new JsonParser();
+export function parseJson(text: string, limits = noLimits): JsonNode {
+  const parser = new JsonParser(limits);
   const lines = text.matchAll(/([^\r\n]*)(?:\r\n?|\n|$)/g);
   const [first, second] = lines.flatMap(([, line = '']) => parser.push(line));
   if (second !== undefined) throw new JsonError(second.line, [], 'expected only one JSON value');

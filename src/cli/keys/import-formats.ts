@@ -100,7 +100,7 @@ const decoded = (base64: string): Buffer => Buffer.from(base64, 'base64');
 
 /** Turns the lines of an input into entries. */
 export class EntryReader {
-  readonly #parser = new JsonParser(true, 'kvs');
+  readonly #parser = new JsonParser(jsonLimits, true, 'kvs');
   #etcdCount = 0;
   /** The entries of a dump of etcd wait here until one has a value, because a list of keys alone would empty all values. */
   #withheld: InputEntry[] | undefined = [];

@@ -1,7 +1,7 @@
 import { z } from 'zod';
 import * as check from '../../client/arguments.js';
 import type { Comparison, Condition, Keys, Transaction } from '../../client/store/requests.js';
-import { JsonError, parseJson, type JsonNode } from '../../runtime/json-parser.js';
+import { JsonError, jsonLimits, parseJson, type JsonNode } from '../../runtime/json-parser.js';
 import { decodeText } from '../../runtime/text.js';
 import { call, type ClientFlags } from '../client.js';
 import { exitCodes, type ExitCode } from '../errors.js';
@@ -46,7 +46,7 @@ function checkedList<Value>(schema: z.ZodType<Value>, root: JsonNode, field: str
 async function readTransaction(path: string, terminal: Terminal): Promise<Transaction> {
   const bytes = await readWhole(path, openInput(path, terminal));
   try {
-    const root = parseJson(decodeText(bytes));
+    const root = parseJson(decodeText(bytes), jsonLimits);
     checked(TransactionInput, root);
     return {
       if: checkedList(ConditionInput, root, 'if'),

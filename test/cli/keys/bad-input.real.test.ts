@@ -172,6 +172,7 @@ describe('Input that is empty, cut or too large', () => {
       ['endless levels', `${repeated('', '[', '\n')} | synod import -`, /64 levels/],
       ['endless keys', `${repeated('{"kvs":[', '{"key":"YQ=="},')} | synod import -`, /--keys-only/],
       ['an endless command', `${repeated('put a ', 'x'.repeat(99))} | synod shell`, /line 1: .* 4 MiB/],
+      ['a deep transaction', `yes [ | head -c 10000000 | synod txn -`, /64 levels/],
       ['a large transaction', 'truncate -s 600M large; synod txn large', /12 MiB/],
       ['a large draft', `EDITOR='truncate -s 600M' synod edit a`, /12 MiB.* --draft/],
     ] as const;
