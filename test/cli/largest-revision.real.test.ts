@@ -4,7 +4,7 @@ import { exitCodes } from '../../src/cli/errors.js';
 import { range } from '../api/etcd/etcd-client.js';
 import { archivedThrough, restore } from '../backup/archive/archived-cluster.js';
 import { base64, httpClient } from '../gateway/http-client.js';
-import type { Groups } from '../support/groups.js';
+import { Groups } from '../support/groups.js';
 import { largeRevision, withLargeRevision } from '../support/largest-revision.js';
 import { runClient } from '../support/run-client.js';
 import { hangLimitMs } from '../support/run-settings.js';
@@ -125,6 +125,16 @@ describe('a cluster near the largest revision', () => {
         await lock.release();
       },
     ));
+
+  it('is reached by a bump from a backup that precedes all revisions from the clock', () =>
+    Groups.with({ groups: 1 }, async (groups) => {
+      const saved = await write(groups, 'key', 'value');
+      const file = join(groups.directory, 'backup.db');
+      await synod(groups, `snapshot save ${file}`);
+      const bumped = (bump: number) => restore(groups.directory, file, '--bump-revision', `${bump}`);
+      expect((await bumped(2 ** 52 - saved)).field('revision')).to.equal(`${2 ** 52}`);
+      expect((await bumped(2 ** 52)).stderr).to.include(`from 0 to ${2 ** 52 - saved}`);
+    }));
 
   it('is not mistaken for one beyond the exact numbers', async () => {
     const { exitCode, stderr } = await runClient(['watch', 'key', '--from-revision', '9007199254740993']);

@@ -13,6 +13,7 @@ import { restoreSnapshot, type RestoreOptions } from '../../backup/restore/resto
 import { exitCodes, storageFailure, wrongUsage, type ExitCode } from '../errors.js';
 import { formatSize } from '../format.js';
 import { fileFailure, withProgress, type ShowProgress } from '../snapshot/commands.js';
+import { refuseContinuedFile } from '../snapshot/continued-file.js';
 import type { Terminal } from '../terminal.js';
 import { clusterTokenOf, dataDirectoryOf, initialMembers, ownMember } from './members.js';
 import { Settings } from './settings.js';
@@ -20,6 +21,7 @@ import { writeOut, type Column } from './write-out.js';
 
 interface RestoreFlags {
   readonly bumpRevision: number;
+  readonly ignoreArchive?: boolean;
 }
 
 /** The commands of etcdutl have one code for all signals. */
@@ -31,7 +33,7 @@ export function reportInterruption(terminal: Terminal): ExitCode {
 /** @throws CommandFailure */
 export async function restoreCommand(
   path: string,
-  { bumpRevision }: RestoreFlags,
+  { bumpRevision, ignoreArchive }: RestoreFlags,
   terminal: Terminal,
   command: Command,
 ): Promise<ExitCode> {
@@ -49,6 +51,14 @@ export async function restoreCommand(
   if (instead !== undefined) terminal.note(`--wal-dir has no effect: ${instead}`);
   const peers = initialMembers(settings);
   const dataDirectory = dataDirectoryOf(settings);
+  if (!ignoreArchive)
+    await refuseContinuedFile(path, {
+      latest: (directory, history) =>
+        `run \`synod snapshot restore ${directory} --at latest${history} --format etcd --data-dir latest\`, and restore latest/snapshot.db`,
+      fileOnly: '--ignore-archive',
+    }).catch((error: unknown) => {
+      throw fileFailure(error, path);
+    });
   const options: RestoreOptions = {
     ...{ path, peers, bumpRevision },
     dataDirectory: await newMemberDirectory(dataDirectory).catch((error: unknown) => {

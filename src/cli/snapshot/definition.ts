@@ -82,7 +82,7 @@ export const snapshotDefinition = (): CommandGroup => ({
         valueOption(
           '--bump-revision <count>',
           'add this to the revision, instead of taking the first one from the clock; 0 also keeps the history',
-          integer(0, 1e14),
+          integer(0),
         ),
         valueOption(
           '--at <time>',

@@ -160,6 +160,13 @@ describe('an archive of revisions', () => {
       expect((await restore(directory.path, file, '--ignore-archive')).field('keys')).to.equal('0');
       expect((await restore(directory.path, alone)).field('keys')).to.equal('0');
 
+      const etcdutl = (path: string, ...words: string[]) =>
+        runCommandLine(['etcdutl', 'snapshot', 'restore', path, '--data-dir', `${alone}.etcd`, ...words]);
+      const refused = await etcdutl(file);
+      expect(refused.stderr).to.include(`${archive} --at latest --format etcd`);
+      expect(refused.exitCode).not.to.equal(0);
+      expect((await etcdutl(file, '--ignore-archive')).stderr).to.include('restored 0 keys');
+
       const whole = join(archive, 'whole.synod');
       await runCommandLine(['snapshot', 'save', whole, '--endpoints', groups.endpoints(1)[0]!]);
       expect((await restore(directory.path, whole)).field('keys')).to.equal('1');
