@@ -31,10 +31,12 @@ export function hostBesideData(
   directory: string,
   thread: FileThread,
   data: () => DataPlace | undefined,
+  wallClockMs: () => number,
 ): BackupHost {
   const room = (): Promise<Room> => roomIn(directory, thread, data());
   return {
     ...realHost,
+    wallClockMs,
     files: withinRoom(thread, room),
     isCrowdingData: async () => {
       const { spareBytes, reserveBytes } = await room();

@@ -25,6 +25,9 @@ export interface MajorityClockOptions {
   readonly toleranceMs: number;
 }
 
+/** A smaller error stays, because each response moves the time of the majority a little, also backwards. */
+const uncorrectedMs = 500;
+
 const ascending = (one: number, other: number): number => one - other;
 const seconds = (durationMs: number): string => `${Math.round(durationMs / 1000)} s`;
 
@@ -72,6 +75,14 @@ export class MajorityClock {
   agreedMs(): number | undefined {
     const span = this.now();
     return span !== undefined && this.#isAgreed(span) ? span.latestMs : undefined;
+  }
+
+  /** The clock of this machine in whole milliseconds, or the nearest time of the majority if that shows it to be wrong. */
+  correctedMs(): number {
+    const ownMs = this.options.unixTimeMs();
+    const { earliestMs = ownMs, latestMs = ownMs } = this.now() ?? {};
+    const nearestMs = Math.min(Math.max(ownMs, earliestMs), latestMs);
+    return Math.round(Math.abs(nearestMs - ownMs) > uncorrectedMs ? nearestMs : ownMs);
   }
 
   /** Names a wrong clock, for the status; empty if none is known. */

@@ -123,6 +123,11 @@ export class Replica<Opened extends Engine = Engine> {
     return this.#parts.admission.awaitsFounders;
   }
 
+  /** Unix time, which is right even if the clock of this machine alone is wrong. */
+  get correctedTimeMs(): number {
+    return this.#parts.majorityClock.correctedMs();
+  }
+
   get voting(): this {
     return this;
   }

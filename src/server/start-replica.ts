@@ -126,7 +126,12 @@ export async function runReplica(
       closing: closing.signal,
     }).start();
     if (config.backups !== undefined && backupThread !== undefined) {
-      const host = hostBesideData(config.backups.directory, backupThread, dataPlace);
+      const host = hostBesideData(
+        config.backups.directory,
+        backupThread,
+        dataPlace,
+        () => open.correctedTimeMs,
+      );
       node.monitoring.backups = new Backups(config.backups, open, allGroups, logger, host);
     }
     backingUp = node.monitoring.backups?.run(closing.signal);

@@ -447,6 +447,12 @@ describe('a cluster whose archiving replica has a wrong clock', () => {
         expect([exitCode, stderr.includes('the archive and the trail')], stderr).to.deep.equal([3, true]);
       }));
 
+  it('goes by the time of the majority, if only that clock is behind', () =>
+    afterMistake({ shiftMs: -5000, shifted: [1] }, async (time, run) => {
+      expect(await run('get', 'a', '--at', time)).to.include({ exitCode: 0, stdout: 'good\n' });
+      expect((await run('undo', 'a', '--to', time, '--yes')).stdout).to.include('1 key reverted');
+    }));
+
   it('refuses a time without a trail, if most clocks are behind that of the command', () =>
     afterMistake({ shiftMs: -5000, shifted: [1, 3] }, async (time, run) => {
       const results = await Promise.all([
