@@ -43,8 +43,8 @@ tests_in = $(call selection,--files '$(FILES)' tier $(1))
 files_below = $(foreach path,$(wildcard $(1)/*),$(or $(call files_below,$(path)),$(path)))
 NAMED_TESTS = 'build/test/$(TEST)?(.real)?(.soak).test.js'
 
-# FORCE_COLOR would color a number, but not a string.
-CORES = $(shell node -p 'String(os.availableParallelism())')
+# FORCE_COLOR would color a number, but not a string. With one job, mocha cannot load a file that has a top-level await.
+CORES = $(shell node -p 'String(Math.max(2, os.availableParallelism()))')
 # Tests with real clocks mostly wait, so more of them than there are cores run side by side.
 LAB_JOBS ?= 4
 REAL_JOBS ?= 3
