@@ -213,7 +213,7 @@ describe('the keys of synod undo', () => {
       expect((await restore('/')).stdout).to.include('3 keys restored');
     }));
 
-  it('include objects of Kubernetes only for a user who can tell whether the manager runs', () =>
+  it('include objects of Kubernetes only for a user who can see whether the manager runs', () =>
     Groups.with({ groups: 1, optionsOf: () => ({ bcryptCost: 4 }) }, async (groups) => {
       const keys = ['/registry/pods/shop/a', '/registry/pods/other-program'];
       const to = await putAndDelete(etcdAt(groups)(1), keys, (key) => (key === keys[0] ? 'k8s\0' : ''));

@@ -156,7 +156,7 @@ export class DevGroups {
       return await this.#enrol(plans);
     } catch (error) {
       for (const plan of plans.toReversed()) {
-        // A cluster that does not tell may hold keys of the store.
+        // A cluster that does not respond may hold keys of the store.
         if (!this.#newPlans.has(plan) || (await this.#hasJoined(plan).catch(() => true))) break;
         await this.#removeLast(plan);
       }

@@ -224,7 +224,7 @@ const limitOptions = (): Option[] => [
   ).default(undefined, 'auto'),
   new Option(
     '--keep-history',
-    'keep all history until a client compacts it, as etcd does; the default after the first compaction',
+    'keep all history until a client compacts it, as etcd does, even if it fills the quota',
   ),
   ...retentionOptions(),
   valueOption(

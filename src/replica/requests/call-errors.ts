@@ -106,7 +106,7 @@ export const clocksUnknown = (): LogError =>
   new LogError({
     kind: 'not-leader',
     hint: undefined,
-    detail: 'not executed: this replica has not heard from a majority yet',
+    detail: 'not executed: this replica has not reached a majority yet',
   });
 
 export const responseLost = (): CallError =>

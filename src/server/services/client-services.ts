@@ -140,7 +140,7 @@ export async function serveClientServices(
       monitoring.metricsPage({ replica, tls, peers, bytes, watches: watches?.count, feed, showsPrefixes }),
     isGatewayOff ? undefined : gateway,
     ({ authorization, connection }) => {
-      // A listener without TLS, such as that for metrics, admits those whom the certificates are meant to keep out.
+      // A listener without TLS, such as that for metrics, admits the clients that the certificates are meant to keep out.
       if (clientTls?.ca !== undefined && !(connection instanceof TLSSocket)) return false;
       return access?.readsAllKeys({ metadata: metadataOf({ authorization }), connection }) ?? true;
     },

@@ -33,14 +33,14 @@ export class QuotaMonitor {
     if (!version.trimsBeforeQuota || isKept || versions.limits.historyBytes < whileQuotaAllows) return;
     if (versions.historyQuotaBytes > 0) {
       const message = `${versions.historyQuotaBytes} bytes of history count against the quota`;
-      this.simulation.reportViolation('history that nobody keeps raises no alarm', message);
+      this.simulation.reportViolation('history that no member keeps raises no alarm', message);
     }
     // A move holds the history that it copies.
     if (administration.sharding?.holdings.some(isLeaving) === true) return;
-    // The last chunk stays, whatever its size.
+    // The last chunk stays, even if it is large.
     if (versions.historyBytes > historyLimitBytes && versions.view().borders().length > 1) {
       const message = `the history has ${versions.historyBytes} bytes; its limit is ${historyLimitBytes}`;
-      this.simulation.reportViolation('history that nobody keeps is trimmed', message);
+      this.simulation.reportViolation('history that no member keeps is trimmed', message);
     }
   }
 

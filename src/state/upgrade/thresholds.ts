@@ -114,7 +114,7 @@ export const rulesOf = (number: number) => ({
   ownsSlots: number >= 18,
   /** Request ids are kept for a minute, and a call that states its start never runs twice; see kept-requests.ts. */
   keepsRequests: number >= 18,
-  /** A command can discard the oldest history before it fills the quota, also after a client has compacted. */
+  /** A history that a client has compacted, and that no member keeps, is trimmed before it fills the quota; see parts/limits.ts. */
   trimsBeforeQuota: number >= 19,
   /** No write displaces request ids, because only a replica knows whether their starts have passed; see request-ages.ts. */
   forgetsByCommand: number >= 19,
