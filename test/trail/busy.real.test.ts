@@ -4,6 +4,7 @@ import { mock } from 'node:test';
 import { TrailServiceService as service } from '../../gen/synod/trail/v1/trail.js';
 import { TrailWriter } from '../../src/trail/writer.js';
 import { failure } from '../api/etcd/etcd-client.js';
+import { archivedThrough } from '../backup/archive/archived-cluster.js';
 import { Groups } from '../support/groups.js';
 import { runClient } from '../support/run-client.js';
 import { callAt } from '../support/users.js';
@@ -77,6 +78,27 @@ describe('a trail that is busy with searches', () => {
       });
       expect((await history('t/a/1', '--endpoints', endpoint)).changes[0]!.time).to.be.a('string');
     }));
+
+  it('is not left out of the check of a time in the archive', () => {
+    let path = '';
+    const prepare = (directory: string) => {
+      path = directory;
+      return Promise.resolve();
+    };
+    const optionsOf = () => ({
+      trail: { directory: join(path, 'trail') },
+      backups: { directory: join(path, 'backups'), archive: true },
+    });
+    return Groups.with({ groups: 1, prepare, optionsOf }, async (groups) => {
+      const endpoint = groups.endpoints(1)[0]!;
+      const archive = join(path, 'backups');
+      await archivedThrough(archive, 1);
+      await synod('put', 't/a/1', 'value', '--endpoints', endpoint);
+      const time = new Date(await archivedThrough(archive, 2)).toISOString();
+      await archivedThrough(archive, 2);
+      await whileBusy(endpoint, () => expectBusy(endpoint, `undo t/ --to ${time} --archive ${archive}`));
+    });
+  });
 
   it('is reported as busy through a member of another group', () =>
     withTrailIn(2, async (groups) => {

@@ -13,7 +13,7 @@ import { clockToleranceMs } from '../../replicated-log/authors-wire.js';
 import { CallError } from '../../rpc/call-error.js';
 import type { ClientFlags } from '../client.js';
 import { wrongUsage } from '../errors.js';
-import { callAnyReplica, refusedByCluster, requireResponse } from '../member/calls.js';
+import { NoResponse, refusedByCluster, requireResponse, responseOrSilence } from '../member/calls.js';
 import { refused } from '../shards/calls.js';
 import type { Terminal } from '../terminal.js';
 import { formatTime, localZone } from './time.js';
@@ -92,9 +92,11 @@ export async function checkArchivedTime(
 ): Promise<void> {
   const ask = async (offsetMs: number): Promise<FindRevisionResponse | undefined> => {
     const request = { timeMs: Math.max(0, timeMs + offsetMs) };
-    const response = await callAnyReplica(service.findRevision, request, flags, terminal);
+    const response = await responseOrSilence(service.findRevision, request, flags, terminal);
+    // A busy trail may contradict the archive.
+    if (response instanceof NoResponse && response.message.includes('the trail is busy')) throw response;
     // The archive must also serve a cluster whose trail is missing or fails.
-    return response instanceof CallError ? undefined : response;
+    return response instanceof CallError || response instanceof NoResponse ? undefined : response;
   };
   // An archive records a change a little later than a trail.
   const [earlier, later] = await Promise.all([ask(-2 * clockToleranceMs), ask(clockToleranceMs)]);
