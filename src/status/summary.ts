@@ -228,7 +228,7 @@ const canVote = ({ report }: MemberState): boolean =>
   report !== undefined &&
   !hasFullDisk({ report }) &&
   (isUntroubled(report) ||
-    /^no contact|^the backup directory|^the audit trail|^closed to clients|^an access file|^client certificates protect|^this group waits|^no linearizable read/.test(
+    /^no contact|^the backup directory|^the audit trail|^closed to clients|^an access file|^client certificates protect|^this group waits|^no linearizable read|^its clock|^the clocks|^it refuses calls/.test(
       report.trouble,
     ));
 

@@ -214,6 +214,15 @@ const cases: [name: string, answers: ReachableStatus[], start: string][] = [
     cluster({ each: { 3: { serving: false, trouble: 'no leader that can commit' } } }),
     'warning: 2 of 3 replicas are serving. The cluster cannot tolerate another failure. Replica 3: no leader',
   ],
+  ...[
+    'its clock is 80 s ahead of the majority of the voters. Set the clock',
+    'the clocks of the voters differ by 80 s, and no majority agrees on the time. Set the clocks',
+    'it refuses calls that state their start until 2030-01-02T00:00:00.000Z',
+  ].map((trouble): (typeof cases)[number] => [
+    `a replica that reports: ${trouble}`,
+    cluster({ each: { 2: { trouble } } }),
+    `warning: 3 of 3 replicas are serving. The cluster can tolerate one failure. Replica 2: ${trouble}.`,
+  ]),
   [
     'a full disk',
     cluster({ each: { 2: full } }),
