@@ -42,7 +42,7 @@ const everyReplica = {
   /** The deleted keys of one command, which are among those changes. */
   tombstones: { size: 16, least: 0, most: Infinity, times: 0, followsHeap: true },
   /** The replicated table of request ids, whose 128 MiB have no waste. A container below 1 GiB has room for only a part of it. */
-  requestIds: { ...fixed(92), floor: 0 },
+  requestIds: { ...fixed(108), floor: 0 },
   /** The Bloom filter of the state file. */
   keyFilter: fixed(8),
   /** The default of `--log-limit-bytes`. A slow peer or a snapshot transfer lets the log grow to four times as much. */
