@@ -206,10 +206,7 @@ function drawUpgrade(faults: readonly Fault[], seed: number): Pick<Plan, 'faults
   const upgrade = faults.find(({ kind }) => kind === 'upgrade');
   if (upgrade === undefined) return { faults, earlierStateVersion: undefined };
   const random = seededRandom(deriveSeed(seed, 'earlier software'));
-  if (random.below(2) === 0) {
-    const served = oldestServedVersion + random.below(stateVersions.maximum - oldestServedVersion);
-    return { faults, earlierStateVersion: served };
-  }
+  if (random.below(2) === 0) return { faults, earlierStateVersion: oldestServedVersion };
   const early: Fault = {
     ...upgrade,
     kind: 'upgrade',
