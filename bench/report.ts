@@ -110,7 +110,7 @@ function paragraphsOfThreads(own: Results, other: Results): string[] {
   const rows = repeated.map(([row, samples]) => {
     const thread = microsecondsOf('threadSeconds')(warmOf(samples));
     const member = microsecondsOf('memberSeconds')(warmOf(other.samples.get(row) ?? []));
-    return [row.title, formatted(thread), formatted(member), (member / thread).toFixed(1)];
+    return [row.title, ...comparedCells(formatted(thread), formatted(member)), (member / thread).toFixed(1)];
   });
   const head = [
     'CPU time for an operation, warm',
@@ -130,8 +130,7 @@ function paragraphsOfPauses(own: Results, other: Results): string[] {
   };
   const rows = [...own.pausesMs.keys()].map((timeoutMs) => [
     `${timeoutMs.toLocaleString('en-US')} ms`,
-    cellOf(own, timeoutMs),
-    cellOf(other, timeoutMs),
+    ...comparedCells(cellOf(own, timeoutMs), cellOf(other, timeoutMs)),
   ]);
   return [
     `After \`kill -9\` of the leader, writes pause for these times (median and range of ${first.length}). ` +
@@ -151,11 +150,26 @@ function paragraphsOfBulk(own: Results, other: Results): string[] {
   return [tableOf(['One member with 1 GB', `${own.name}, s`, `${other.name}, s`, 'Ratio of times'], rows)];
 }
 
+/** A cell begins with one or two times, such as `6.9 / 38.7`, or is a share of failures, which is worse than any time. */
+const timesIn = (cell: string): number[] =>
+  cell
+    .split(' / ')
+    .map((part) => (part.includes('fail') ? Infinity : Number.parseFloat(part.replaceAll(',', ''))));
+
+function comparedCells(own: string, other = '–'): string[] {
+  const otherTimes = timesIn(other);
+  const isWorse = timesIn(own).some((time, index) => time > (otherTimes[index] ?? Infinity));
+  return [marked(own, isWorse), other];
+}
+
 const paragraphsOfTables = (own: Results, other: Results): string[] =>
   [...own.tables].map(([heading, cells]) =>
     tableOf(
       [heading, own.name, other.name],
-      [...cells].map(([title, cell]) => [title, cell, other.tables.get(heading)?.get(title) ?? '–']),
+      [...cells].map(([title, cell]) => [
+        title,
+        ...comparedCells(cell, other.tables.get(heading)?.get(title)),
+      ]),
     ),
   );
 

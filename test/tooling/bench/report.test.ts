@@ -97,7 +97,7 @@ describe('the report of the benchmark', () => {
   });
 
   it('has the median and the range of the pauses, and the times of bulk work', () => {
-    expect(cellsOf('1,000 ms')).to.deep.equal(['300 (100–900)', '200 (100–900)']);
+    expect(cellsOf('1,000 ms')).to.deep.equal(['**300 (100–900)**', '200 (100–900)']);
     expect(cellsOf('Defragment')).to.deep.equal(['30.0', '12.0', '**2.50**']);
   });
 
@@ -105,6 +105,26 @@ describe('the report of the benchmark', () => {
     expect(cellsOf('p99, ms')).to.deep.equal(['Synod', 'etcd']);
     expect(cellsOf('Slow disk')).to.deep.equal(['7', '9']);
   });
+
+  for (const [own, other, shown] of [
+    ['1,523 (6.33)', '900 (4.58)', '**1,523 (6.33)**'],
+    ['6.9 / 70.0', '23.9 / 65.6', '**6.9 / 70.0**'],
+    ['23.8', '5 % fail', '23.8'],
+    ['5 % fail', '23.8', '**5 % fail**'],
+    ['73.9 (48.6–109)', '–', '73.9 (48.6–109)'],
+  ] as const)
+    it(`shows ${own} beside ${other} as ${shown}`, () => {
+      const withCell = (cell: string) => ({
+        ...resultsOf('Synod', [1], 3, 7),
+        tables: new Map([['Times', new Map([['Row', cell]])]]),
+      });
+      expect(
+        reportOf(withCell(own), withCell(other))
+          .split('\n')
+          .at(-1)!
+          .split(/ *\| */)[2],
+      ).to.equal(shown);
+    });
 
   it('keeps the time of one system if the other has failed', () => {
     const partial = reportOf(resultsOf('Synod', [1], 3, 7), {
