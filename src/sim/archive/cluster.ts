@@ -93,7 +93,7 @@ export class ArchivedCluster {
     time.schedule(time.nowMs + durationMs / 2, () => {
       if (this.#isWiping || this.model !== model) return;
       for (const install of installers) install();
-      model.isAbandoned = true;
+      model.abandonedMs = time.nowMs;
       this.savers.ledger.forget(({ saver }) => saver.model === model);
       this.#afterPause(() => this.beginHistory(copy, this.machines.slice(1)));
     });

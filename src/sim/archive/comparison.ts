@@ -95,9 +95,9 @@ export function otherLeasesDifference(
   const { model, interval, hasShards, uncertainty } = expectation;
   const certain = hasShards ? withLag(interval) : interval;
   const possible = model.settingsDuring(uncertainty.hasLeaseGap ? blindInterval(expectation) : certain);
-  // A chain continues after a rollback that has lost no key. Until the archiver is back, a time has the leases that it saw last.
+  // A time selects the last frame before it, which can precede a rollback that has lost no key. No file records when that happened.
   if (!uncertainty.hasLeaseGap && wasAbsent(expectation))
-    possible.push(...(model.original?.settingsDuring(certain) ?? []));
+    possible.push(...model.abandonedSettingsDuring(certain));
   const wrong = [...model.ttls.keys(), ...ttls.keys()]
     .filter((id) => !keys.some(({ lease }) => lease === id))
     .find((id) => possible.every((setting) => setting.ttls.get(id) !== ttls.get(id)));

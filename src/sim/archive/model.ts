@@ -48,8 +48,8 @@ export class HistoryModel {
   latestRevision = 1;
   compactRevision = 0;
   readonly beginMs: number;
-  /** The cluster has returned to a copy, which has the same id. */
-  isAbandoned = false;
+  /** When the cluster returned to a copy, which has the same id. */
+  abandonedMs: number | undefined;
   /** In the order of time. With shards, that is the order of the revisions only for each key. */
   readonly writes: Write[] = [];
   /** Of each lease that has ever existed. The client uses an id only once. */
@@ -114,6 +114,13 @@ export class HistoryModel {
       lastMs: this.writes.findLast((write) => write.revision <= revision)?.atMs ?? this.beginMs,
       nextMs: this.writes.find((write) => write.revision > revision)?.atMs ?? this.nowMs(),
     };
+  }
+
+  /** Between the copy and the return to it, the cluster really had the settings of the original. */
+  abandonedSettingsDuring(interval: Interval): Setting[] {
+    const { original } = this;
+    if (original?.abandonedMs === undefined || interval.fromMs > original.abandonedMs) return [];
+    return original.settingsDuring(interval);
   }
 
   settingsDuring({ fromMs, toMs }: Interval): Setting[] {

@@ -93,7 +93,7 @@ export class RestoreChecker {
   /** After a rollback, only what the copies have archived is of the model. It must be exact, whichever backup it continues. */
   async #findIn(archive: Archive, model: HistoryModel, target: Target): Promise<Moment | undefined> {
     const history = archive.histories.find(({ names }) => names.has(model.id));
-    if (history === undefined || model.isAbandoned) return undefined;
+    if (history === undefined || model.abandonedMs !== undefined) return undefined;
     const isOfCopy = (stretch: Stretch): boolean => {
       const first = stretch.find(({ path }) => this.savers.saverOf(path)?.model === model);
       if (first?.opening === undefined) return false;
