@@ -3,7 +3,6 @@
 //   tier NAME...    prints the compiled files of these tiers, in the order in which they should start
 //   parts NAME...   prints the source files of these parts of `make test-all`, or of all parts
 //   left-out        prints the source files that only `make test-all` runs
-//   affected        prints those of them that depend on the files on standard input, the most specific first
 //   check FILE...   fails unless each of these files belongs to a part
 //   check-parts     fails unless each file belongs to a part, or to a target of its own
 //
@@ -12,7 +11,6 @@
 //   --exhaustive    adds those, and *.soak.test.ts
 import { readdirSync, readFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
-import { affectedTests } from './affected-tests.js';
 import { ownTargets, parts } from './test-parts.js';
 
 const { values: flags, positionals } = parseArgs({
@@ -103,8 +101,6 @@ const commands = {
     return filesOfParts.filter((file) => selected.includes(partOf(file)));
   },
   'left-out': () => filesOfParts.filter(isLeftOut),
-  affected: () =>
-    affectedTests(filesOfParts.filter(isLeftOut), [...new Set(wordsOf(readFileSync(0, 'utf8')))]),
   check: (files) => {
     if (files.length === 0 || !files.every((file) => filesOfParts.includes(file)))
       fail('FILES must name files of test-all, such as test/tidy.test.ts');

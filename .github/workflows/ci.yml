@@ -21,8 +21,6 @@ jobs:
     steps:
       - uses: actions/checkout@v7
         with:
-          # The last commits select the slow tests.
-          fetch-depth: 0
           persist-credentials: false
       - name: Let root use the checkout, which belongs to the user of the runner
         run: git config --system --add safe.directory '*'
