@@ -284,7 +284,7 @@ function severityOf(state: Summary['state']): Summary['severity'] {
 function withSpaceAlarm({ detail }: Condition): Condition {
   const fact = 'The alarm NOSPACE is active, so puts, new leases and locks fail.';
   const advice =
-    'Delete keys and compact, or raise `--quota-backend-bytes` on all replicas. If the alarm stays, disarm it with etcdctl.';
+    'Delete keys, compact if the cluster keeps its history, or raise `--quota-backend-bytes` on all replicas. If the alarm stays, disarm it with etcdctl.';
   return { state: 'no-space', detail: `${fact} ${advice} ${detail}`.trim() };
 }
 
