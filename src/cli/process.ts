@@ -1,4 +1,5 @@
 import { logVerbosity, setLogVerbosity } from '@grpc/grpc-js';
+import { keepOutputBlocking } from '../nodejs/blocking-output.js';
 import { ignoreStraySignals } from '../nodejs/process-defaults.js';
 import { nodeVersionProblem } from '../nodejs/version.js';
 import { describeSystemError, hasCode, Interruption } from '../runtime/errors.js';
@@ -34,6 +35,7 @@ function processTerminal(output: StandardOutput, runsUntilStopped: () => void): 
     },
     flush: (signal, aboveBytes) => output.flush(signal, aboveBytes),
     runsUntilStopped,
+    shareOutput: keepOutputBlocking,
     isInteractive: process.stderr.isTTY,
     isOutputTerminal: process.stdout.isTTY,
     openInput: () => process.stdin,

@@ -25,6 +25,8 @@ export interface Terminal {
   flush?(signal: AbortSignal, aboveBytes: number): Promise<boolean>;
   /** Declares that a signal is the normal end of this command, which then needs no reader for its last output. */
   runsUntilStopped?(): void;
+  /** Must precede the start of a program that shares the output. A note then holds up no timer, even if that program has filled the pipe. */
+  shareOutput?(): void;
   /** Standard input as a stream. @throws CommandFailure if it is in use */
   openInput(): Readable;
   /** Aborts at the first Ctrl-C or SIGTERM. */

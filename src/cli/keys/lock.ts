@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import { call, type ClientFlags } from '../client.js';
 import { CommandFailure, wrongUsage, type ExitCode } from '../errors.js';
-import type { Terminal } from '../terminal.js';
+import { waitForReader, type Terminal } from '../terminal.js';
 import { runJob } from './job/run.js';
 import { waitWithWarning } from './waiting.js';
 
@@ -45,6 +45,8 @@ export async function electCommand(
 ): Promise<ExitCode> {
   checkWholeProgram(commandLine, command);
   checkText(commandLine);
+  // In `synod shell`, the output of the program would overtake that of earlier commands.
+  await waitForReader(terminal, 0);
   return call('lock', flags, terminal, async (clerk, { signal }) => {
     const locking = clerk.lock(name, { value, ttlSeconds: flags.ttl, ...(signal && { signal }) });
     const lock = await waitWithWarning(locking, flags, terminal);

@@ -56,6 +56,22 @@ describe('What the job of a lock gets', () => {
     expect(await output(`${synod} lock L --ttl 3 -- sh -c '${job}' 2>&1 | ${reader}`)).to.include('finished');
   });
 
+  it('also in a shell, whose streams are already open', async () => {
+    const job = 'head -c 65536 /dev/zero; touch full; { sleep 3.5; printf finished; } &';
+    writeFileSync(join(directory.path, 'script'), `lock L --ttl 3 -- sh -c '${job}'\n`);
+    const reader = `{ ${waitFor('full')}; sleep 4; tr -d '\\0'; }`;
+    expect(await output(`${synod} shell < script 2>&1 | ${reader}`)).to.include('finished');
+  });
+
+  it('its turn after the output of the earlier commands of a shell', async () => {
+    const script = `put long ${'x'.repeat(1e6)}\nget long\nlock L -- sh -c 'touch started; echo job'\n`;
+    writeFileSync(join(directory.path, 'script'), script);
+    // The job must not start before the reader does, so this wait runs out.
+    const wait = 'for _ in $(seq 60); do [ -e started ] && break; sleep 0.05; done';
+    const reader = `{ dd bs=1 count=1 status=none; ${wait}; cat; }`;
+    expect(await output(`${synod} shell < script | ${reader} | tr -s x`)).to.equal('x\njob');
+  });
+
   it('the input of a slow writer', async () => {
     const writer = `{ ${waitFor('reading')}; sleep 0.3; echo late; }`;
     expect(await output(`${writer} | ${synod} lock L -- sh -c 'touch reading; cat'`)).to.equal('late');

@@ -57,6 +57,7 @@ export async function runJob(
   terminal: Terminal,
 ): Promise<JobEnd> {
   const inherited = withFence(inheritance(), lock);
+  terminal.shareOutput?.();
   const guard = fork(new URL('./guard.js', import.meta.url), {
     execArgv: [],
     env: { ...process.env, NODE_OPTIONS: '' },
