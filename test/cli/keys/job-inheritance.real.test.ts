@@ -104,7 +104,12 @@ describe('What the job of a lock gets', () => {
 
   for (const settings of ['', '--ignore-signal=HUP,INT,PIPE --block-signal=USR2'])
     it(`the ignored and blocked signals of its caller: env ${settings}`, async () => {
-      const run = (lock: string) => output(`env ${settings} ${lock} grep '^Sig[BI]' /proc/self/status`);
+      // The signals from 32 on include those of the C library, which a child of make ignores.
+      const run = async (lock: string) =>
+        (await output(`env ${settings} ${lock} grep '^Sig[BI]' /proc/self/status`)).replaceAll(
+          /[\da-f]{16}/g,
+          (mask) => BigInt.asUintN(31, BigInt(`0x${mask}`)).toString(16),
+        );
       expect(await run(`${launcher} lock L --`)).to.equal(await run(''));
     });
 

@@ -327,14 +327,14 @@ describe('synod snapshot', () => {
     it('rejects a bump that is no whole number or too large, and creates nothing', async () => {
       const file = inDirectory('backup');
       await save(file);
-      for (const bump of ['-1', '1.5', '1e9', '100000000000001']) {
+      for (const bump of ['-1', '1.5', '1e9', '9007199254740992']) {
         const { exitCode, stderr } = await restore(
           file,
           ...one(inDirectory('new')),
           `--bump-revision=${bump}`,
         );
         expect(exitCode).to.equal(64);
-        expect(stderr).to.include('a whole number from 0 to 100000000000000');
+        expect(stderr).to.include('a whole number from 0 to 9007199254740991');
       }
       const options = { path: file, dataDirectory: inDirectory('new'), id: 1, engine: 'paxos' };
       const peers = [{ id: 1, address: 'a:1' }];
