@@ -154,6 +154,30 @@ describe('synod quota', () => {
       }
     }));
 
+  it('succeeds only when each group has a later change too, and waits for a slow one', () =>
+    Groups.with({ groups: 2 }, async (groups) => {
+      const [first, second] = [groups.endpoints(1)[0]!, groups.endpoints(2)[0]!];
+      await groups.allow('shop/');
+      await groups.join(2);
+      await synod(first, 'quota set a --keys 1');
+      const lost = mock.method(MapCopies.prototype, 'send', () => Promise.reject(new Error('lost'))).mock;
+      try {
+        const results = await Promise.all([
+          run(first, 'quota set b --keys 1'),
+          run(second, 'quota set c --keys 1'),
+          run(first, 'quota remove a'),
+        ]);
+        expect(results.map(({ exitCode }) => exitCode)).to.deep.equal([2, 2, 2]);
+        for (const { stderr } of results) expect(stderr).to.include('group 2 is behind');
+      } finally {
+        lost.restore();
+      }
+
+      // Only the periodic duty of group 1 then sends the copy.
+      const skipped = mock.method(Router.prototype, 'publish', () => Promise.resolve()).mock;
+      await synod(first, 'quota set d --keys 1').finally(() => skipped.restore());
+    }));
+
   it('reports a removal whose first response was lost', () =>
     Groups.with({ groups: 1 }, async (groups) => {
       const address = groups.endpoints(1)[0]!;

@@ -1,4 +1,4 @@
-import { UsagePart } from '../../../gen/synod/group/v1/group.js';
+import { UsagePart, type QuotaReport } from '../../../gen/synod/group/v1/group.js';
 import { QuotaServiceService as service, type ListResponse } from '../../../gen/synod/quota/v1/quota.js';
 import type { LocalGroup } from '../../replica/shards/local-group.js';
 import { CallError } from '../../rpc/call-error.js';
@@ -6,6 +6,7 @@ import { toBinaryString } from '../../runtime/bytes.js';
 import { hasHeadroom } from '../../state/quotas/headroom.js';
 import { describePrefix, nestedQuota, type QuotaChange } from '../../state/quotas/table.js';
 import { StoreRefused } from '../../state/reads/read-view.js';
+import { rootGroup } from '../../state/shards/map.js';
 import { mapOf } from '../../state/shards/map-versions.js';
 import { barrier, type Call } from '../call/call.js';
 import { checkCopyAccess } from '../call/permissions.js';
@@ -15,6 +16,11 @@ import { refusalError } from '../etcd/errors.js';
 import { unary, type Method } from '../call/method.js';
 import type { GroupQueries } from '../shards/queries.js';
 import { quotaReportOf, QuotaReports, withVisibleQuotas } from './status.js';
+
+/** Such a group responds, but still applies earlier quotas, or none. */
+const isOutdated = (report: QuotaReport | undefined, original: QuotaReport | undefined): boolean =>
+  (report?.revision ?? 0) < (original?.revision ?? 0) ||
+  (hasHeadroom(original?.quotas) && !hasHeadroom(report?.quotas));
 
 /** The service `synod.quota.v1.QuotaService`. Changes belong to group 1, which copies the table to the other groups. */
 export function quotaMethods(
@@ -49,22 +55,21 @@ export function quotaMethods(
     queries?.router.checkInCluster();
     const reports = new QuotaReports();
     const downGroups: number[] = [];
-    const outdatedGroups: number[] = [];
     const ownReport = quotaReportOf(local);
-    reports.add(ownReport);
+    const byGroup = new Map([[local.number, ownReport]]);
     const addGroup = async (group: number): Promise<unknown> =>
       queries?.ask(group, { $case: 'quotas', value: true }, call.signal).then(
-        (bytes) => {
-          const report = UsagePart.decode(bytes).quotas;
-          reports.add(report);
-          // A group that has not taken the quotas yet responds, but counts nothing.
-          if (report === undefined && ownReport !== undefined) outdatedGroups.push(group);
-          else if (hasHeadroom(ownReport?.quotas) && !hasHeadroom(report?.quotas)) outdatedGroups.push(group);
-        },
+        (bytes) => byGroup.set(group, UsagePart.decode(bytes).quotas),
         () => downGroups.push(group),
       );
     const others = mapOf(local.sharding).groups.filter(({ number }) => number !== local.number);
     await Promise.all(others.map(({ number }) => addGroup(number)));
+    const original = byGroup.get(rootGroup) ?? ownReport;
+    const outdatedGroups: number[] = [];
+    for (const [group, report] of byGroup) {
+      reports.add(report);
+      if (isOutdated(report, original)) outdatedGroups.push(group);
+    }
     const silentGroups = [...downGroups, ...outdatedGroups].sort((one, other) => one - other);
     return withVisibleQuotas({ quotas: reports.quotas, silentGroups, outdatedGroups }, call);
   }

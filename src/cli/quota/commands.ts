@@ -18,14 +18,35 @@ interface SetFlags extends ClientFlags {
 }
 
 const pollsBeforeNote = 10;
+const copyPollLimit = 20;
 
 const notEverywhere = 'the change is stored, but is not in effect in every group yet';
 
-/** @param consequence of a group that does not respond */
+/** Gives the groups a moment to take the latest change, which can also be that of another operator. @throws CommandFailure */
+async function listOnceCopied(flags: ClientFlags, terminal: Terminal): Promise<ListResponse> {
+  for (let polls = 1; ; polls += 1) {
+    const listed = await call(service.list, {}, flags, terminal);
+    const mayComplete = listed.outdatedGroups.length > 0 && downGroupsOf(listed).length === 0;
+    if (!mayComplete || polls === copyPollLimit) return listed;
+    await realClock.sleep(pollMs);
+  }
+}
+
 function print(listed: ListResponse, consequence: string, flags: ClientFlags, terminal: Terminal): ExitCode {
-  const { quotas, silentGroups, outdatedGroups } = listed;
+  const { quotas, silentGroups } = listed;
   const lines = quotas.length === 0 ? ['no quotas'] : quotaTable(quotas, silentGroups.length === 0);
   printResult(terminal, flags, { quotas: quotas.map(quotaJson), silentGroups }, joinLines(lines));
+  return reportGroups(listed, consequence, flags, terminal);
+}
+
+/** @param consequence of a group that does not respond, or is behind */
+function reportGroups(
+  listed: ListResponse,
+  consequence: string,
+  flags: ClientFlags,
+  terminal: Terminal,
+): ExitCode {
+  const { outdatedGroups } = listed;
   const exitCode = reportSilence(downGroupsOf(listed), consequence, flags, terminal);
   if (!flags.json)
     for (const group of outdatedGroups)
@@ -34,7 +55,7 @@ function print(listed: ListResponse, consequence: string, flags: ClientFlags, te
 }
 
 export async function listCommand(flags: ClientFlags, terminal: Terminal): Promise<ExitCode> {
-  return print(await call(service.list, {}, flags, terminal), 'some use is missing', flags, terminal);
+  return print(await listOnceCopied(flags, terminal), 'some use is missing', flags, terminal);
 }
 
 export async function setCommand(text: string, flags: SetFlags, terminal: Terminal): Promise<ExitCode> {
@@ -54,7 +75,7 @@ export async function setCommand(text: string, flags: SetFlags, terminal: Termin
     terminal,
   );
   for (let polls = 1; ; polls += 1) {
-    const listed = await call(service.list, {}, flags, terminal);
+    const listed = await listOnceCopied(flags, terminal);
     const quotas = listed.quotas.filter((quota) => quota.prefix.equals(prefix));
     const isCounting = quotas.some(({ uses }) => uses.some((use) => use.isCounting));
     if (!isCounting) return print({ ...listed, quotas }, notEverywhere, flags, terminal);
@@ -68,5 +89,7 @@ export async function removeCommand(text: string, flags: ClientFlags, terminal: 
   const prefix = Buffer.from(text);
   await call(service.remove, { prefix }, flags, terminal, randomUUID());
   printResult(terminal, flags, { removed: text }, `removed the quota of ${keyText(prefix)}\n`);
-  return reportSilence(await probeGroups(flags, terminal), notEverywhere, flags, terminal);
+  const downGroups = await probeGroups(flags, terminal);
+  if (downGroups?.length !== 0) return reportSilence(downGroups, notEverywhere, flags, terminal);
+  return reportGroups(await listOnceCopied(flags, terminal), notEverywhere, flags, terminal);
 }
