@@ -1,6 +1,8 @@
+import { Server, ServerCredentials, type handleUnaryCall } from '@grpc/grpc-js';
 import { expect } from 'chai';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { promisify } from 'node:util';
 import { KVService, MaintenanceService } from '../../gen/etcdserverpb/rpc.js';
 import { serveParser, withConfigFile } from '../../src/cli/config/file.js';
 import { votingPlan } from '../../src/cli/dev/plan.js';
@@ -21,6 +23,21 @@ const compactRevisionAt = async (address: string) =>
   (await callAt(address)(MaintenanceService.hashKv, { revision: 0n })).compactRevision;
 
 describe('synod compact', () => {
+  it('succeeds at a server that has only the API of etcd', async () => {
+    const server = new Server();
+    const compactAny: handleUnaryCall<unknown, object> = (_, respond) => respond(null, {});
+    server.addService({ compact: KVService.compact }, { compact: compactAny });
+    const port = await promisify(server.bindAsync.bind(server))(
+      '127.0.0.1:0',
+      ServerCredentials.createInsecure(),
+    );
+    try {
+      expect(await compact(`127.0.0.1:${port}`, '3')).to.include({ exitCode: 0, stderr: '' });
+    } finally {
+      server.forceShutdown();
+    }
+  });
+
   it('compacts up to a revision, can be repeated, and needs the role root', () =>
     Groups.with({ groups: 1, optionsOf: () => ({ bcryptCost: 4 }) }, async (groups) => {
       const address = groups.endpoints(1)[0]!;

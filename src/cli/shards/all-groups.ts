@@ -20,6 +20,8 @@ export async function probeGroups(
   terminal: Terminal,
 ): Promise<readonly number[] | undefined> {
   const response = await callAnyReplica(QuotaServiceService.list, {}, flags, terminal);
+  // etcd has no groups.
+  if (response instanceof CallError && response.code === 'UNIMPLEMENTED') return [];
   return response === undefined || response instanceof CallError ? undefined : downGroupsOf(response);
 }
 
