@@ -47,6 +47,18 @@ describe('the commands for all groups, while one is down', () => {
       expect(await verdictOf(groups)).to.include(healthy);
     }));
 
+  it('blame the group that is down, and not the endpoint that has responded', () =>
+    Groups.with({ groups: 2 }, async (groups) => {
+      await spread(groups);
+      await groups.stop(2);
+      for (const line of ['compact current', 'undo t/ --to 1', 'history t/ --prefix']) {
+        const { exitCode, stderr } = await synod(groups, line, '--timeout', '2s');
+        expect(stderr, line).to.include('group 2 does not respond');
+        expect(stderr, line).not.to.include('no response from');
+        expect(exitCode, line).to.equal(2);
+      }
+    }));
+
   it('give the same verdict to a user without the role root', () => {
     let access = '';
     const prepare = async (directory: string): Promise<void> => {

@@ -2,7 +2,8 @@ import { KVService } from '../../../gen/etcdserverpb/rpc.js';
 import { queryToWire } from '../../client/store/wire.js';
 import { CallError } from '../../rpc/call-error.js';
 import type { ClientFlags } from '../client.js';
-import { refusedByCluster, requireResponse } from '../member/calls.js';
+import { refusedByCluster } from '../member/calls.js';
+import { requireFromOwners } from '../shards/all-groups.js';
 import type { Terminal } from '../terminal.js';
 import type { KeyOrPrefix } from '../../backup/key-states.js';
 
@@ -15,7 +16,7 @@ export async function presentRevision(
   let revision = 0;
   for (const keys of ranges) {
     const request = queryToWire({ keys, limit: 1, revision: undefined, keysOnly: true });
-    const response = await requireResponse(KVService.range, request, flags, terminal);
+    const response = await requireFromOwners(KVService.range, request, flags, terminal);
     if (response instanceof CallError) throw refusedByCluster(response);
     revision = Math.max(revision, Number(response.header?.revision));
   }

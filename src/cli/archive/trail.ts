@@ -14,6 +14,7 @@ import { CallError } from '../../rpc/call-error.js';
 import type { ClientFlags } from '../client.js';
 import { wrongUsage } from '../errors.js';
 import { NoResponse, refusedByCluster, requireResponse, responseOrSilence } from '../member/calls.js';
+import { requireFromOwners } from '../shards/all-groups.js';
 import { refused } from '../shards/calls.js';
 import type { Terminal } from '../terminal.js';
 import { formatTime, localZone } from './time.js';
@@ -39,7 +40,7 @@ export const listStored = async (
   flags: ClientFlags,
   terminal: Terminal,
 ): Promise<ListStoredChangesResponse | undefined> =>
-  responseOf(await requireResponse(service.listStoredChanges, request, flags, terminal));
+  responseOf(await requireFromOwners(service.listStoredChanges, request, flags, terminal));
 
 /** @throws CommandFailure unless a trail knows the revision at that time */
 export async function revisionAt(timeMs: number, flags: ClientFlags, terminal: Terminal): Promise<number> {

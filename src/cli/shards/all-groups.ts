@@ -1,11 +1,12 @@
 /** A command for all groups is complete only if each of them responds. */
 
+import type { MethodDefinition } from '@grpc/grpc-js';
 import { QuotaServiceService, type ListResponse } from '../../../gen/synod/quota/v1/quota.js';
 import { CallError } from '../../rpc/call-error.js';
 import { silenceText } from '../../status/groups.js';
 import type { ClientFlags } from '../client.js';
-import { exitCodes, type ExitCode } from '../errors.js';
-import { callAnyReplica } from '../member/calls.js';
+import { CommandFailure, exitCodes, type ExitCode } from '../errors.js';
+import { callAnyReplica, NoResponse, responseOrSilence } from '../member/calls.js';
 import type { Terminal } from '../terminal.js';
 
 export const downGroupsOf = ({ silentGroups, outdatedGroups }: ListResponse): number[] =>
@@ -23,6 +24,20 @@ export async function probeGroups(
   // etcd has no groups.
   if (response instanceof CallError && response.code === 'UNIMPLEMENTED') return [];
   return response === undefined || response instanceof CallError ? undefined : downGroupsOf(response);
+}
+
+/** As `requireResponse`, for a read of keys. A healthy endpoint also fails it if their group is down, so that group is named instead. */
+export async function requireFromOwners<Request, Reply>(
+  method: MethodDefinition<Request, Reply>,
+  request: Request,
+  flags: ClientFlags,
+  terminal: Terminal,
+): Promise<Reply | CallError> {
+  const response = await responseOrSilence(method, request, flags, terminal);
+  if (!(response instanceof NoResponse)) return response;
+  const [group] = (await probeGroups(flags, terminal)) ?? [];
+  if (group === undefined) throw response;
+  throw new CommandFailure({ ...response.details, message: silenceText(group) });
 }
 
 /**
