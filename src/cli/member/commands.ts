@@ -49,7 +49,7 @@ export async function reserveCommand(
   }
   if (answer === undefined) throw noMajority(members);
   if (answer instanceof CallError) throw refusedByCluster(answer);
-  const text = `reserved replica ${answer.id} for the peer address ${peerAddress}; start it with \`synod serve --join\`\n`;
+  const text = `reserved replica ${answer.id} for the peer address ${peerAddress}; start it with \`synod serve --join\`. One that waits with --auto-join joins by itself\n`;
   return printResult(terminal, flags, { id: answer.id, peerAddress }, text);
 }
 

@@ -124,7 +124,9 @@ describe('a replica that joins a protected cluster', () => {
       'in use by replica 1',
     );
     await founders[2]?.stop();
-    expect(await succeeds('member', 'reserve', peerOf(2), ...asRoot)).to.include('replica 4 ');
+    const reserved = await succeeds('member', 'reserve', peerOf(2), ...asRoot);
+    expect(reserved).to.include('replica 4 ');
+    expect(reserved).to.include('with --auto-join joins by itself');
     await joiner(2, 'new', flags).printed('stdout', /^replica 4 /);
     expect(await succeeds('member', 'replace', '3', ...asRoot)).to.include('replica 4 is now a voter');
   });
