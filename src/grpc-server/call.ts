@@ -137,6 +137,8 @@ export interface CallFault {
    * its first message or its status.
    */
   readonly lost?: 'request' | 'reply';
+  /** Replaces the handler, for a fault that depends on a message, such as on its sender. */
+  readonly wrap?: (handler: MethodHandler) => MethodHandler;
 }
 
 /** Called once for each call, before its handler. Tests use it to count calls and to lose or delay them. */

@@ -15,13 +15,15 @@ const lost: CallStatus = {
 };
 
 /** A handler that suffers the fault before or after the real one. */
-export const withFault = (handler: MethodHandler, fault: CallFault): MethodHandler =>
-  handler.request === 'single'
+export function withFault(real: MethodHandler, fault: CallFault): MethodHandler {
+  const handler = fault.wrap?.(real) ?? real;
+  return handler.request === 'single'
     ? {
         ...handler,
         handle: (message, call) => start(call, fault, (faulty) => handler.handle(message, faulty)),
       }
     : { ...handler, open: (call) => new DelayedReceiver(call, fault, handler.open) };
+}
 
 function start(call: ServerCall, { delayMs, lost: part }: CallFault, run: (call: ServerCall) => void): void {
   const begin = () => {

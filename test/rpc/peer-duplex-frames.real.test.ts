@@ -15,11 +15,11 @@ import {
   type End,
 } from '../support/peer-streams.js';
 
-function suite(transport: 'direct' | 'grpc-js'): void {
+describe('frames of peerDuplex and servePeerDuplex', () => {
   let streams: PeerStreams;
 
   beforeEach(async () => {
-    streams = await PeerStreams.open(transport);
+    streams = await PeerStreams.open();
   });
 
   afterEach(() => streams.close());
@@ -135,7 +135,4 @@ function suite(transport: 'direct' | 'grpc-js'): void {
       expect([far!.frames, far!.ends]).to.deep.equal([[], []]);
     });
   });
-}
-
-for (const transport of ['direct', 'grpc-js'] as const)
-  describe(`frames of peerDuplex and servePeerDuplex (${transport})`, () => suite(transport));
+});

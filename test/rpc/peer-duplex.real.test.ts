@@ -12,11 +12,11 @@ import { hangLimitMs } from '../support/run-settings.js';
 
 const { silenceMs } = connectionLimits;
 
-function suite(transport: 'direct' | 'grpc-js'): void {
+describe('peerDuplex and servePeerDuplex', () => {
   let streams: PeerStreams;
 
   beforeEach(async () => {
-    streams = await PeerStreams.open(transport);
+    streams = await PeerStreams.open();
   });
 
   afterEach(() => streams.close());
@@ -285,7 +285,4 @@ function suite(transport: 'direct' | 'grpc-js'): void {
       expect(far.end).to.deep.equal(near.end);
     });
   });
-}
-
-for (const transport of ['direct', 'grpc-js'] as const)
-  describe(`peerDuplex and servePeerDuplex (${transport})`, () => suite(transport));
+});

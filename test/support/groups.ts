@@ -1,8 +1,9 @@
-import { InterceptingCall, status, type Interceptor, type MethodDefinition } from '@grpc/grpc-js';
+import type { MethodDefinition } from '@grpc/grpc-js';
 import { expect } from 'chai';
 import { join } from 'node:path';
-import type { ExchangeRequest, ExchangeResponse } from '../../gen/synod/group/v1/group.js';
+import { ExchangeRequest, ExchangeResponse, GroupServiceService } from '../../gen/synod/group/v1/group.js';
 import { ShardServiceService as shards } from '../../gen/synod/shard/v1/shard.js';
+import type { MethodHandler, ServerCall, StreamReceiver } from '../../src/grpc-server/call.js';
 import {
   Clerk,
   startReplica,
@@ -20,6 +21,7 @@ import { untilAllServe } from './all-serve.js';
 import { freePorts } from './free-ports.js';
 import { hangLimitMs } from './run-settings.js';
 import { until } from './until.js';
+import { breakCall, overriding } from './wrapped-call.js';
 
 export { shards };
 
@@ -37,6 +39,8 @@ export class Groups {
   credentials: ClientCredentials = {};
   /** Whether a frame between two groups breaks its stream. */
   isLost: (from: number, to: number, frame?: ExchangeRequest) => boolean = () => false;
+  /** The number of streams that `isLost` has broken. */
+  brokenStreams = 0;
   /** The length of all responses between groups. */
   responseBytes = 0;
   /** Called when a replica has applied a command that it has proposed, with a name such as `shard-freeze`. */
@@ -89,6 +93,7 @@ export class Groups {
     const peers = endpoints.map((address, index) => ({ id: index + 1, address: peerAddressOf(address) }));
     for (const [index, listen] of endpoints.entries()) {
       if (this.#running.has(listen)) continue;
+      const options = this.options.optionsOf?.(group);
       const replica = await startReplica({
         ...{
           id: index + 1,
@@ -99,9 +104,12 @@ export class Groups {
           logLimitSlots: 200,
         },
         dataDirectory: join(this.directory, `${group}-${index + 1}`),
-        peerInterceptors: (peer) => (peer === 0 ? [this.#losses(group)] : []),
         trace: (step) => step.startsWith('shard-') && this.onStep(group, step),
-        ...this.options.optionsOf?.(group),
+        ...options,
+        injectFault: (path) => {
+          const fault = options?.injectFault?.(path);
+          return path === GroupServiceService.exchange.path ? { ...fault, wrap: this.#withLosses } : fault;
+        },
       });
       this.#running.set(listen, replica);
     }
@@ -204,32 +212,35 @@ export class Groups {
     );
   }
 
-  #losses(from: number): Interceptor {
-    return (options, nextCall) => {
-      let to = 0;
-      let isBroken = false;
-      const unless = (isLost: boolean, pass: () => void) => {
-        isBroken ||= isLost;
-        if (isBroken) setImmediate(() => call.cancelWithStatus(status.UNAVAILABLE, 'lost'));
-        else pass();
-      };
-      const call: InterceptingCall = new InterceptingCall(nextCall(options), {
-        start: (metadata, _listener, next) =>
-          next(metadata, {
-            // grpc-js holds back the status until each message is passed on.
-            onReceiveMessage: (message: Partial<ExchangeResponse>, pass) => {
-              for (const { response } of to > 0 ? (message.results ?? []) : [])
-                this.responseBytes += response.length;
-              unless(to > 0 && this.isLost(to, from), () => undefined);
-              pass(isBroken ? { results: [], leader: '' } : message);
-            },
-          }),
-        sendMessage: (frame: ExchangeRequest, next) => {
-          to = numberOf(frame.receiver);
-          unless(to > 0 && this.isLost(from, to, frame), () => next(frame));
-        },
-      });
-      return call;
+  readonly #withLosses = (handler: MethodHandler): MethodHandler =>
+    handler.request === 'stream' ? { ...handler, open: (call) => this.#accept(call, handler.open) } : handler;
+
+  #accept(call: ServerCall, open: (call: ServerCall) => StreamReceiver): StreamReceiver {
+    let from = 0;
+    let to = 0;
+    let isBroken = false;
+    const passes = (isLost: () => boolean): boolean => {
+      if (!isBroken && to > 0 && isLost()) {
+        isBroken = true;
+        this.brokenStreams += 1;
+        breakCall(call, 'lost');
+      }
+      return !isBroken;
+    };
+    const send: ServerCall['send'] = (frame, onSent) => {
+      const results = to > 0 ? ExchangeResponse.decode(frame).results : [];
+      for (const { response } of results) this.responseBytes += response.length;
+      return passes(() => this.isLost(to, from)) ? call.send(frame, onSent) : true;
+    };
+    const receiver = open(overriding(call, { send }));
+    return {
+      onMessage: (bytes) => {
+        const frame = ExchangeRequest.decode(bytes);
+        from = numberOf(frame.sender);
+        to = numberOf(frame.receiver);
+        if (passes(() => this.isLost(from, to, frame))) receiver.onMessage(bytes);
+      },
+      onHalfClose: () => receiver.onHalfClose(),
     };
   }
 }

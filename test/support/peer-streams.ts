@@ -1,10 +1,4 @@
-import {
-  InterceptingCall,
-  type Client,
-  type ClientDuplexStream,
-  type Interceptor,
-  type StatusObject,
-} from '@grpc/grpc-js';
+import type { Client, ClientDuplexStream, StatusObject } from '@grpc/grpc-js';
 import { expect } from 'chai';
 import { once } from 'node:events';
 import { createServer as createHttp2Server, type ServerHttp2Stream } from 'node:http2';
@@ -12,6 +6,7 @@ import { connect, createServer, type AddressInfo, type Server as TcpServer, type
 import { OmniPaxosPeerServiceService as definition } from '../../gen/synod/omnipaxos/v1/omnipaxos.js';
 import type { Message } from '../../src/engines/omnipaxos/messages.js';
 import { omnipaxosLink, serveOmnipaxosPeer, type Exchange } from '../../src/engines/omnipaxos/service.js';
+import type { InjectFault } from '../../src/grpc-server/call.js';
 import { replicaId } from '../../src/replicated-log/ids.js';
 import type { PeerRegistry } from '../../src/replicated-log/peer-registry.js';
 import type { Duplex, DuplexEvents } from '../../src/rpc/call.js';
@@ -154,14 +149,13 @@ export class PeerStreams {
   readonly accepted: End[] = [];
   /** Called for each stream that arrives at the server. */
   onAccept: (end: End) => void = () => undefined;
-  readonly server = new Server();
+  readonly server: Server;
+  /** Set once the server listens. */
+  port = 0;
   readonly #closing: (() => void)[] = [];
 
-  private constructor(
-    private readonly transport: 'direct' | 'grpc-js',
-    /** Set once the server listens. */
-    public port = 0,
-  ) {
+  private constructor(injectFault: InjectFault | undefined) {
+    this.server = new Server(injectFault);
     serveOmnipaxosPeer(this.server, this.serving, (stream) => {
       const end = new End(this.serving, 1);
       end.stream = stream;
@@ -171,8 +165,8 @@ export class PeerStreams {
     });
   }
 
-  static async open(transport: 'direct' | 'grpc-js' = 'direct'): Promise<PeerStreams> {
-    const streams = new PeerStreams(transport);
+  static async open(injectFault?: InjectFault): Promise<PeerStreams> {
+    const streams = new PeerStreams(injectFault);
     const address = await streams.server.listen({ kind: 'tcp', host: '127.0.0.1', port: 0 });
     if (address.kind === 'tcp') streams.port = address.port;
     return streams;
@@ -189,11 +183,8 @@ export class PeerStreams {
     return kept;
   }
 
-  channelTo(port: number, ...interceptors: Interceptor[]): Client {
-    const address = { kind: 'tcp', host: '127.0.0.1', port } as const;
-    if (this.transport === 'grpc-js')
-      interceptors.push((options, next) => new InterceptingCall(next(options)));
-    return this.keep(openChannel(address, interceptors));
+  channelTo(port: number): Client {
+    return this.keep(openChannel({ kind: 'tcp', host: '127.0.0.1', port }));
   }
 
   dial(channel = this.channelTo(this.port)): End {

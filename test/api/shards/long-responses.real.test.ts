@@ -1,8 +1,6 @@
-import { InterceptingCall, type Interceptor } from '@grpc/grpc-js';
 import { expect } from 'chai';
 import { KVService } from '../../../gen/etcdserverpb/rpc.js';
 import type { KeyValue } from '../../../gen/mvccpb/kv.js';
-import type { ExchangeResponse } from '../../../gen/synod/group/v1/group.js';
 import { KVServiceService as texts } from '../../../gen/synod/kv/v1/kv.js';
 import { put, range, remove } from '../etcd/etcd-client.js';
 import { withGroups } from './three-groups.js';
@@ -23,21 +21,7 @@ function expectEntries(actual: readonly Pick<KeyValue, 'key' | 'value'>[], expec
 }
 
 describe('long responses of other groups', () => {
-  let receivedBytes = 0;
-  const observe: Interceptor = (options, nextCall) =>
-    new InterceptingCall(nextCall(options), {
-      start: (metadata, _listener, next) =>
-        next(metadata, {
-          onReceiveMessage: (frame: ExchangeResponse, pass) => {
-            for (const { response } of frame.results) receivedBytes += response.length;
-            pass(frame);
-          },
-        }),
-    });
-  const options = {
-    stateMemoryBytes: 2 ** 20,
-    peerInterceptors: (peer: number) => (peer === 0 ? [observe] : []),
-  };
+  const options = { stateMemoryBytes: 2 ** 20 };
 
   it('reach their clients whole', () =>
     withGroups(async (groups, at) => {
@@ -68,10 +52,10 @@ describe('long responses of other groups', () => {
     withGroups(async (groups, at) => {
       const client = at(1);
       for (const { key, value } of entries) await client.put(put(key, value));
-      receivedBytes = 0;
+      groups.responseBytes = 0;
       await groups.owned(unreadCalls(groups.endpoints(1)[0]!, KVService.range, range('t/a/', 't/a0'), 40))
         .begun;
       expectEntries((await client.range(range('t/a/', 't/a0'))).kvs, ofGroupTwo);
-      expect(receivedBytes).to.be.below(20 * 2 ** 20);
+      expect(groups.responseBytes).to.be.within(2 * 2 ** 20, 20 * 2 ** 20 - 1);
     }, options));
 });

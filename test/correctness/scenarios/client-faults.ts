@@ -1,5 +1,6 @@
 import type { InjectFault } from '../../../src/grpc-server/call.js';
 import type { Random } from '../../../src/runtime/random.js';
+import type { FaultTally } from './fault-tally.js';
 import { ownStream } from './random-choices.js';
 
 /** Upper bound of the random delay of a call to an unreliable server. */
@@ -17,7 +18,10 @@ export class ClientFaults {
   readonly #random: Random;
   #callCount = 0;
 
-  constructor(random: Random) {
+  constructor(
+    random: Random,
+    private readonly tally: FaultTally,
+  ) {
     this.#random = ownStream(random);
   }
 
@@ -33,6 +37,7 @@ export class ClientFaults {
     const delayMs = this.#random.below(delayBoundMs);
     const isRequestLost = this.#isLost();
     const isReplyLost = this.#isLost();
+    if (isRequestLost || isReplyLost) this.tally.hit('loss');
     if (isRequestLost) return { delayMs, lost: 'request' };
     return isReplyLost ? { delayMs, lost: 'reply' } : { delayMs };
   };

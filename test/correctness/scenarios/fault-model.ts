@@ -1,7 +1,9 @@
-import type { Interceptor } from '@grpc/grpc-js';
 import type { InjectFault } from '../../../src/grpc-server/call.js';
+import { withFault } from '../../../src/grpc-server/fault.js';
 import { seededRandom, type Random } from '../../../src/runtime/random.js';
-import { LinkFaults, type CutMode } from './link-faults.js';
+import { FaultTally } from './fault-tally.js';
+import { LinkFaults } from './link-faults.js';
+import { isPeerMethod, onArrival, senderOf, type CutMode } from './peer-calls.js';
 import { ReceiverFaults } from './receiver-faults.js';
 
 /**
@@ -9,8 +11,9 @@ import { ReceiverFaults } from './receiver-faults.js';
  * stay open, so a healed link works at once. Servers are numbered from 0. Calls of peers and of clients are treated alike.
  */
 export class FaultModel {
+  readonly tally = new FaultTally();
   readonly #receivers: readonly ReceiverFaults[];
-  readonly #links = new LinkFaults();
+  readonly #links = new LinkFaults(this.tally);
 
   /** @param random seeds an independent random source for each receiver */
   constructor(
@@ -19,7 +22,7 @@ export class FaultModel {
   ) {
     this.#receivers = Array.from(
       { length: serverCount },
-      () => new ReceiverFaults(seededRandom(random.below(2 ** 31))),
+      () => new ReceiverFaults(seededRandom(random.below(2 ** 31)), this.tally),
     );
   }
 
@@ -30,30 +33,39 @@ export class FaultModel {
 
   /** The faults of the gRPC server of `server`. */
   injectFaultAt(server: number): InjectFault {
-    return this.#receiver(server).injectFault;
-  }
-
-  /** Interceptor for the channel from one server to another. */
-  peerInterceptor(source: number, destination: number): Interceptor {
-    return this.#links.interceptor(source, destination);
-  }
-
-  /** Interceptor for the channel from a client to a server. */
-  clientInterceptor(destination: number): Interceptor {
-    return this.#links.interceptor('client', destination);
+    const { injectFault } = this.#receiver(server);
+    return (path) => ({
+      wrap: (handler) => {
+        // Only clients open streams, and partitions do not separate them from servers.
+        if (handler.request === 'stream') return withFault(handler, injectFault(path) ?? {});
+        return onArrival(handler, (request) => {
+          const source = isPeerMethod(path) ? senderOf(request) : 'client';
+          return this.#links.meet(source, server) ?? injectFault(path);
+        });
+      },
+    });
   }
 
   setUnreliable(server: number, unreliable: boolean): void {
     this.#receiver(server).unreliable = unreliable;
+    this.tally.set(
+      'loss',
+      this.#receivers.some((receiver) => receiver.unreliable),
+    );
   }
 
   setAllUnreliable(unreliable: boolean): void {
     for (const receiver of this.#receivers) receiver.unreliable = unreliable;
+    this.tally.set('loss', unreliable);
   }
 
   /** Makes servers discard all RPCs of the given methods. Without a method, ends the loss. */
   loseAt(servers: readonly number[], ...methods: readonly string[]): void {
     for (const server of servers) this.#receiver(server).lostMethods = new Set(methods);
+    this.tally.set(
+      'loss of a method',
+      this.#receivers.some(({ lostMethods }) => lostMethods.size > 0),
+    );
   }
 
   /** Connects only servers of the same group. A server without a group is isolated. */

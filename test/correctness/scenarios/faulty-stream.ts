@@ -1,13 +1,7 @@
-import {
-  InterceptingCall,
-  Metadata,
-  status,
-  type InterceptingListener,
-  type StatusObject,
-} from '@grpc/grpc-js';
-
-/** The inner call that grpc-js passes to an interceptor. */
-type InterceptedCall = ConstructorParameters<typeof InterceptingCall>[0];
+import type { Progress, ServerCall, StreamReceiver } from '../../../src/grpc-server/call.js';
+import { ReceiveWindow } from '../../../src/grpc-server/receive-window.js';
+import { overriding } from '../../support/wrapped-call.js';
+import { failOverCut } from './peer-calls.js';
 
 /** Faults of one direction of a stream. */
 export interface DirectedLink {
@@ -25,21 +19,26 @@ type InFlight =
  * One direction of a stream. Delivers frames in order, with delay and loss. The end of the stream waits until the link is open,
  * as a real transport would retransmit it.
  */
-class Lane {
+export class Lane {
   #inFlight: InFlight[] = [];
-  #isBusy = false;
   #timer: NodeJS.Timeout | undefined;
 
-  /** @param leave delivers a frame and calls `done` when the next one may follow */
   constructor(
     private readonly link: DirectedLink,
-    private readonly leave: (frame: Buffer, done: () => void) => void,
+    private readonly deliver: (frame: Buffer, onSent?: () => void) => void,
   ) {}
 
-  put(frame: Buffer): void {
-    const isOpen = this.link.isOpen();
+  /** A frame that is not held back remains under the flow control of the transport. */
+  put(frame: Buffer, onSent?: () => void): void {
     const { left, delayMs } = this.link.meet(frame);
-    if (!isOpen || left === undefined) return;
+    const isLost = !this.link.isOpen() || left === undefined;
+    if (!isLost && delayMs === 0 && this.#inFlight.length === 0) {
+      this.deliver(left, onSent);
+      return;
+    }
+    // Otherwise each frame would wait for the delay of the previous one.
+    if (onSent !== undefined) process.nextTick(onSent);
+    if (isLost) return;
     this.#inFlight.push({ kind: 'frame', frame: left, atMs: performance.now() + delayMs });
     this.move();
   }
@@ -52,14 +51,13 @@ class Lane {
   /** Drops all frames in flight. */
   clear(): void {
     this.#inFlight = [];
-    this.#isBusy = false;
     clearTimeout(this.#timer);
     this.#timer = undefined;
   }
 
   /** Delivers all frames that are due. Must also be called after a change of the link. */
   move(): void {
-    while (!this.#isBusy && this.#timer === undefined) {
+    while (this.#timer === undefined) {
       const [next] = this.#inFlight;
       if (next === undefined || (next.kind === 'end' && !this.link.isOpen())) return;
       if (next.kind === 'frame' && next.atMs > performance.now()) {
@@ -68,7 +66,7 @@ class Lane {
       }
       this.#inFlight.shift();
       if (next.kind === 'end') next.act();
-      else if (this.link.isOpen()) this.#deliver(next.frame);
+      else if (this.link.isOpen()) this.deliver(next.frame);
     }
   }
 
@@ -81,101 +79,96 @@ class Lane {
       Math.max(0, Math.ceil(ms)),
     );
   }
-
-  #deliver(frame: Buffer): void {
-    this.#isBusy = true;
-    this.leave(frame, () => {
-      this.#isBusy = false;
-      this.move();
-    });
-  }
 }
 
-type Outcome = Pick<StatusObject, 'code' | 'details'> & Partial<StatusObject>;
+/**
+ * Returns the counters of a connection without the bytes that have come over a cut link. A replica would take those for a slow
+ * transfer, and wait for its peer. The function must also be called after a change of the link.
+ */
+function progressOver(link: DirectedLink, { flow }: ServerCall): () => Progress {
+  let wasOpen = link.isOpen();
+  let seenBytes = 0;
+  let deliveredBytes = 0;
+  return () => {
+    const real = flow.progress!();
+    if (wasOpen) deliveredBytes += real.deliveredBytes - seenBytes;
+    seenBytes = real.deliveredBytes;
+    wasOpen = link.isOpen();
+    return { sentBytes: real.sentBytes, deliveredBytes };
+  };
+}
 
-/** A stream of bytes over faulty links: `out` for sent frames, `back` for received ones. */
-export class FaultyStream {
-  readonly call: InterceptingCall;
+/** Likewise, the client would take the receipts of the server's connection for progress, although they cannot cross a cut link. */
+function withholdReceipts(links: readonly DirectedLink[], call: ServerCall): void {
+  const window: unknown = Reflect.get(Reflect.get(call, 'host') as object, 'receiveWindow');
+  if (!(window instanceof ReceiveWindow)) throw new TypeError('the connection has no receive window');
+  window.onChunk = (bytes, nowMs) => {
+    if (links.every((link) => link.isOpen())) ReceiveWindow.prototype.onChunk.call(window, bytes, nowMs);
+  };
+}
+
+/** The server's end of a stream over faulty links: `out` for the frames of the client, `back` for those of the server. */
+export class FaultyStream implements StreamReceiver {
   readonly #out: Lane;
   readonly #back: Lane;
-  #listener: Partial<InterceptingListener> | undefined;
-  /** Whether the caller has received the final status. */
-  #hasStatus = false;
-  #hasEnded = false;
+  /** The call as its handler sees it. */
+  readonly #served: ServerCall;
+  readonly #receiver: StreamReceiver;
+  readonly #progress: () => Progress;
 
   /** @param onClose called when both sides have ended */
   constructor(
-    private readonly inner: InterceptedCall,
-    out: DirectedLink,
-    back: DirectedLink,
+    private readonly call: ServerCall,
+    open: (call: ServerCall) => StreamReceiver,
+    { out, back }: { readonly out: DirectedLink; readonly back: DirectedLink },
     private readonly onClose: () => void,
   ) {
-    this.#out = new Lane(out, (frame, done) => inner.sendMessageWithContext({ callback: done }, frame));
-    this.#back = new Lane(back, (frame, done) => {
-      if (!this.#hasStatus) this.#listener?.onReceiveMessage?.(frame);
-      done();
-    });
-    this.call = new InterceptingCall({
-      start: (metadata, listener) => this.#start(metadata, listener),
-      sendMessageWithContext: (context, frame: Buffer) => {
-        this.#out.put(frame);
-        // Completes before the delivery. Otherwise each frame would wait for the arrival of the previous one.
-        process.nextTick(() => context.callback?.());
+    this.#out = new Lane(out, (frame) => this.#receiver.onMessage(frame));
+    this.#back = new Lane(back, (frame, onSent) => call.send(frame, onSent));
+    this.#progress = progressOver(out, call);
+    withholdReceipts([out, back], call);
+    this.#served = overriding(call, {
+      flow: overriding(call.flow, { progress: this.#progress }),
+      onCancel: undefined,
+      send: (frame, onSent) => {
+        this.#back.put(Buffer.from(frame.buffer, frame.byteOffset, frame.length), onSent);
+        return true;
       },
-      sendMessage: (frame: Buffer) => this.#out.put(frame),
-      startRead: () => undefined,
-      halfClose: () => this.#out.putEnd(() => inner.halfClose()),
-      cancelWithStatus: (code, details) => this.#cancel({ code, details }),
-      getPeer: () => inner.getPeer(),
-      getAuthContext: () => inner.getAuthContext(),
+      end: (status) =>
+        this.#back.putEnd(() => {
+          call.end(status);
+          onClose();
+        }),
     });
+    call.onCancel = () => {
+      this.#clear();
+      this.#out.putEnd(() => {
+        this.#served.onCancel?.();
+        onClose();
+      });
+    };
+    this.#receiver = open(this.#served);
   }
+
+  readonly onMessage = (frame: Buffer): void => this.#out.put(frame);
+  readonly onHalfClose = (): void => this.#out.putEnd(() => this.#receiver.onHalfClose());
 
   /** Call after a change of either link. */
   linkChanged(): void {
+    this.#progress();
     this.#out.move();
     this.#back.move();
   }
 
   /** Ends both sides at once. */
-  fail(details: string): void {
+  fail(): void {
+    this.#clear();
+    failOverCut(this.call, this.#served.onCancel);
+    this.onClose();
+  }
+
+  #clear(): void {
     this.#out.clear();
     this.#back.clear();
-    this.#reportStatus({ code: status.UNAVAILABLE, details });
-    this.inner.cancelWithStatus(status.UNAVAILABLE, details);
-  }
-
-  #start(metadata: Metadata, listener: Partial<InterceptingListener> | undefined): void {
-    this.#listener = listener;
-    this.inner.start(metadata, {
-      onReceiveMetadata: (received: Metadata) => listener?.onReceiveMetadata?.(received),
-      onReceiveMessage: (frame: Buffer) => {
-        this.#back.put(frame);
-        this.inner.startRead();
-      },
-      onReceiveStatus: (outcome: StatusObject) => {
-        this.#hasEnded = true;
-        if (this.#hasStatus) this.onClose();
-        else this.#back.putEnd(() => this.#reportStatus(outcome));
-      },
-    });
-    // Reads ahead. Otherwise each frame would wait for the delay of the previous one.
-    this.inner.startRead();
-  }
-
-  /** Reports the status to the caller at once, and to the other side when the link is open. */
-  #cancel(outcome: Outcome): void {
-    this.#back.clear();
-    this.#out.clear();
-    this.#out.putEnd(() => this.inner.cancelWithStatus(outcome.code, outcome.details));
-    this.#reportStatus(outcome);
-  }
-
-  #reportStatus(outcome: Outcome): void {
-    if (this.#hasStatus) return;
-    this.#hasStatus = true;
-    // Like grpc-js, reports the status only after the caller has received the call object.
-    process.nextTick(() => this.#listener?.onReceiveStatus?.({ metadata: new Metadata(), ...outcome }));
-    if (this.#hasEnded) this.onClose();
   }
 }

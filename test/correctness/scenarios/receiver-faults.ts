@@ -1,5 +1,6 @@
 import type { CallFault, InjectFault } from '../../../src/grpc-server/call.js';
 import type { Random } from '../../../src/runtime/random.js';
+import { FaultTally } from './fault-tally.js';
 
 /** Probability that an RPC is dropped before its execution. */
 const discardChance = 0.1;
@@ -19,7 +20,10 @@ export class ReceiverFaults {
   lostMethods: ReadonlySet<string> = new Set();
   #rpcCount = 0;
 
-  constructor(private readonly random: Random) {}
+  constructor(
+    private readonly random: Random,
+    private readonly tally = new FaultTally(),
+  ) {}
 
   /** Number of executed RPCs, including those whose reply was dropped. */
   get rpcCount(): number {
@@ -35,7 +39,12 @@ export class ReceiverFaults {
   };
 
   #lossOf(path: string): CallFault['lost'] {
-    if (this.lostMethods.has(path.slice(path.lastIndexOf('/') + 1))) return 'request';
-    return this.unreliable ? drawLoss(this.random) : undefined;
+    if (this.lostMethods.has(path.slice(path.lastIndexOf('/') + 1))) {
+      this.tally.hit('loss of a method');
+      return 'request';
+    }
+    const lost = this.unreliable ? drawLoss(this.random) : undefined;
+    if (lost !== undefined) this.tally.hit('loss');
+    return lost;
   }
 }

@@ -1,6 +1,7 @@
 import { appendFileSync } from 'node:fs';
 import { seededRandom, type Random } from '../../../src/runtime/random.js';
 import { hangLimitMs, isExhaustive, seed } from '../../support/run-settings.js';
+import type { FaultTally } from './fault-tally.js';
 
 /** Result of one test, a line of the results file. */
 export interface ScenarioResult {
@@ -18,6 +19,7 @@ export interface Observed {
   readonly rpcCount: number;
   /** Number of operations that the test has started. */
   readonly operationCount: number;
+  readonly faults?: { readonly tally: FaultTally };
 }
 
 /** Context of a running scenario. */
@@ -75,6 +77,14 @@ class Meter {
     }
     return { peers, rpcs, operations };
   }
+
+  /** @throws Error if a fault has hit no message */
+  checkFaults(): void {
+    for (const { faults } of this.#starts.keys()) {
+      const hits = faults?.tally.check() ?? '';
+      if (hits !== '') console.log(`  faults: ${hits}`);
+    }
+  }
 }
 
 const column = (value: number | string, width: number): string => String(value).padStart(width);
@@ -89,6 +99,7 @@ async function runScenario(title: string, body: (scenario: Scenario) => Promise<
   if (rpcs === 0 || operations === 0) {
     throw new Error(`nothing was tested: ${rpcs} RPCs, ${operations} operations`);
   }
+  meter.checkFaults();
   expectNoWarnings();
   const counts = `${column(peers, 2)} ${column(rpcs, 5)} ${column(operations, 4)}`;
   console.log(`  ... Passed --  ${column(seconds, 4)} ${counts}`);
@@ -127,7 +138,7 @@ const mochaSlackMs = 10_000;
 
 /**
  * Declares a test that prints its title and seed, and after success its seconds, peers, RPCs and operations. A test without
- * any RPC or operation fails.
+ * any RPC or operation fails, as does one with a fault that has hit no message.
  */
 export function scenario(
   suite: string,

@@ -1,11 +1,15 @@
-import { InterceptingCall, Metadata, status, type Interceptor } from '@grpc/grpc-js';
+import { ExchangeRequest } from '../../../gen/synod/omnipaxos/v1/omnipaxos.js';
 import {
-  ExchangeRequest,
-  OmniPaxosPeerServiceService as definition,
-} from '../../../gen/synod/omnipaxos/v1/omnipaxos.js';
+  refusedStream,
+  type InjectFault,
+  type MethodHandler,
+  type ServerCall,
+  type StreamReceiver,
+} from '../../../src/grpc-server/call.js';
 import type { Random } from '../../../src/runtime/random.js';
+import { FaultTally } from './fault-tally.js';
 import { FaultyStream, type DirectedLink } from './faulty-stream.js';
-import { LinkFaults, type CutMode } from './link-faults.js';
+import { failOverCut, isPeerMethod, onArrival, senderOf, type CutMode, type Fate } from './peer-calls.js';
 import { ownStream } from './random-choices.js';
 
 /** Upper bound of the random delay of a message on an unreliable link. */
@@ -16,7 +20,7 @@ const lossOneIn = 10;
 /** One or several servers, numbered from 0. */
 export type Servers = number | readonly number[];
 
-/** Sent messages, including lost ones. */
+/** Messages between running servers, including lost ones. */
 export interface Traffic {
   /** Protocol messages. A frame contains several; a unary call counts as two. */
   readonly messages: number;
@@ -50,15 +54,12 @@ const all = (servers: Servers): readonly number[] => (typeof servers === 'number
 /**
  * Faults of links with long-lived streams. Each direction of a link is cut separately. In mode `black-hole`, a cut link drops
  * all frames, including those in flight, and the stream stays open. In mode `fail-at-once`, streams end with UNAVAILABLE if
- * either direction is cut. A unary call checks both directions at its start. The link of a server to itself is never cut.
+ * either direction is cut. A unary call checks both directions when it arrives. The link of a server to itself is never cut.
  */
 export class StreamFaults {
   mode: CutMode = 'fail-at-once';
-  /**
-   * Makes all links unreliable, with the rates of the MIT labs: frames are delayed by 0 to 26 ms and stay in order, and one in
-   * ten messages is lost. Of unary calls, one in ten requests and one in ten replies is lost.
-   */
-  unreliable = false;
+  readonly tally = new FaultTally();
+  #isUnreliable = false;
   readonly #links: readonly (readonly Link[])[];
   readonly #streams = new Set<OpenStream>();
 
@@ -71,6 +72,16 @@ export class StreamFaults {
     this.#links = servers.map((source) =>
       servers.map((destination) => this.#newLink(source, destination, ownStream(random))),
     );
+  }
+
+  /**
+   * Makes all links unreliable, with the rates of the MIT labs: frames are delayed by 0 to 26 ms and stay in order, and one in
+   * ten messages is lost. Of unary calls, one in ten requests and one in ten replies is lost.
+   */
+  setUnreliable(unreliable: boolean): void {
+    this.#isUnreliable = unreliable;
+    this.tally.set('loss', unreliable);
+    this.tally.set('delay', unreliable);
   }
 
   /** Cuts the links between `a` and `b` in both directions. */
@@ -128,40 +139,72 @@ export class StreamFaults {
     return Math.floor(this.#links.flat().reduce((sum, { heartbeats }) => sum + heartbeats, 0) / 2);
   }
 
-  /** Interceptor for the channel from one server to another. */
-  interceptor(source: number, destination: number): Interceptor {
+  /** The faults of the calls that `server` receives from its peers. */
+  injectFaultAt(server: number): InjectFault {
+    const wrap = (handler: MethodHandler): MethodHandler =>
+      handler.request === 'single'
+        ? onArrival(handler, (request) => this.#fateOfCall(senderOf(request), server))
+        : { ...handler, open: (call) => this.#accept(server, call, handler.open) };
+    return (path) => (isPeerMethod(path) ? { wrap } : undefined);
+  }
+
+  #fateOfCall(source: number, destination: number): Fate {
     const out = this.#link(source, destination);
     const back = this.#link(destination, source);
-    return (options, nextCall) => {
-      const isStream = options.method_definition.path === definition.exchange.path;
-      if (!isStream) this.#countUnary(out, back);
-      const isCut = out.cut || back.cut;
-      if (isCut && (this.mode === 'fail-at-once' || !isStream)) {
-        return severed(this.mode)(options, nextCall);
-      }
-      if (isStream) return this.#open(out, back, nextCall(options));
-      if (this.#isLost(out)) return severed('fail-at-once')(options, nextCall);
-      return this.#isLost(back) ? withoutReply(nextCall(options)) : new InterceptingCall(nextCall(options));
+    out.messages += 1;
+    back.messages += 1;
+    if (out.cut || back.cut) {
+      this.tally.hit('cut');
+      return this.mode;
+    }
+    if (this.#isLost(out)) return { lost: 'request' };
+    return this.#isLost(back) ? { lost: 'reply' } : undefined;
+  }
+
+  /** The first frame of a stream names its sender. */
+  #accept(server: number, call: ServerCall, open: (call: ServerCall) => StreamReceiver): StreamReceiver {
+    let receiver: StreamReceiver | undefined;
+    return {
+      onMessage: (frame) => {
+        receiver ??= this.#open(senderOf(frame), server, call, open);
+        receiver.onMessage(frame);
+      },
+      onHalfClose: () => (receiver ?? open(call)).onHalfClose(),
     };
   }
 
-  #open(out: Link, back: Link, inner: ReturnType<Parameters<Interceptor>[1]>): InterceptingCall {
-    const stream = new FaultyStream(inner, out, back, () => this.#streams.delete(open));
-    const open = { out, back, stream };
-    this.#streams.add(open);
-    return stream.call;
+  #open(
+    source: number,
+    destination: number,
+    call: ServerCall,
+    open: (call: ServerCall) => StreamReceiver,
+  ): StreamReceiver {
+    const links = { out: this.#link(source, destination), back: this.#link(destination, source) };
+    if (this.#breaksStream(links)) {
+      failOverCut(call);
+      return refusedStream;
+    }
+    const stream = new FaultyStream(call, open, links, () => this.#streams.delete(opened));
+    const opened = { ...links, stream };
+    this.#streams.add(opened);
+    return stream;
   }
 
-  #countUnary(out: Link, back: Link): void {
-    out.messages += 1;
-    back.messages += 1;
+  #breaksStream({ out, back }: Pick<OpenStream, 'out' | 'back'>): boolean {
+    const isBroken = this.mode === 'fail-at-once' && (out.cut || back.cut);
+    if (isBroken) this.tally.hit('cut');
+    return isBroken;
   }
 
   #set(links: readonly Link[], cut: boolean): void {
     for (const link of links) link.cut = cut && link.source !== link.destination;
-    for (const { out, back, stream } of [...this.#streams]) {
-      if (this.mode === 'fail-at-once' && (out.cut || back.cut)) stream.fail('the link is cut');
-      else stream.linkChanged();
+    this.tally.set(
+      'cut',
+      this.#links.flat().some((link) => link.cut),
+    );
+    for (const opened of [...this.#streams]) {
+      if (this.#breaksStream(opened)) opened.stream.fail();
+      else opened.stream.linkChanged();
     }
   }
 
@@ -199,8 +242,10 @@ export class StreamFaults {
     link.messages += messages.length;
     link.heartbeats += messages.filter(({ kind }) => kind !== undefined && isHeartbeat(kind.$case)).length;
     link.bytes += frame.length;
-    if (!this.unreliable) return { left: frame, delayMs: 0 };
+    if (link.cut) this.tally.hit('cut');
+    if (!this.#isUnreliable) return { left: frame, delayMs: 0 };
     const delayMs = link.random.below(delayBoundMs);
+    if (delayMs > 0) this.tally.hit('delay');
     const kept = messages.filter(() => !this.#isLost(link));
     if (kept.length === messages.length) return { left: frame, delayMs };
     const left = kept.length === 0 ? undefined : ExchangeRequest.encode({ header, messages: kept }).finish();
@@ -208,30 +253,8 @@ export class StreamFaults {
   }
 
   #isLost(link: Link): boolean {
-    return this.unreliable && link.random.below(lossOneIn) === 0;
+    const isLost = this.#isUnreliable && link.random.below(lossOneIn) === 0;
+    if (isLost) this.tally.hit('loss');
+    return isLost;
   }
 }
-
-/** Interceptor for a call that never reaches the network. */
-const severed = (mode: CutMode): Interceptor => {
-  const faults = new LinkFaults();
-  faults.mode = mode;
-  faults.partition([]);
-  return faults.interceptor(0, 1);
-};
-
-/** Executes a call and replaces its reply with an error. */
-const withoutReply = (inner: ReturnType<Parameters<Interceptor>[1]>): InterceptingCall =>
-  new InterceptingCall(inner, {
-    start: (metadata, listener, next) =>
-      next(metadata, {
-        onReceiveMetadata: (received: Metadata) => listener.onReceiveMetadata(received),
-        onReceiveMessage: () => undefined,
-        onReceiveStatus: () =>
-          listener.onReceiveStatus({
-            code: status.UNAVAILABLE,
-            details: 'the reply was lost',
-            metadata: new Metadata(),
-          }),
-      }),
-  });

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { steadyProbes } from '../../../src/engines/omnipaxos/judge/rules.js';
 import { seededRandom } from '../../../src/runtime/random.js';
-import type { CutMode } from '../../correctness/scenarios/link-faults.js';
+import type { CutMode } from '../../correctness/scenarios/peer-calls.js';
 import { isExhaustive, seed } from '../../support/run-settings.js';
 import { OmnipaxosPeers } from './omnipaxos-peers.js';
 

@@ -4,7 +4,7 @@ import { compareBallots, formatBallot } from '../../../src/replicated-log/ballot
 import { replicaId } from '../../../src/replicated-log/ids.js';
 import { seededRandom } from '../../../src/runtime/random.js';
 import { memoryJournal } from '../../../src/storage/journal.js';
-import type { CutMode } from '../../correctness/scenarios/link-faults.js';
+import type { CutMode } from '../../correctness/scenarios/peer-calls.js';
 import { FakeClock } from '../../support/fake-clock.js';
 import { memoryDuplex, type Line } from '../../support/memory-duplex.js';
 import { valueOf } from '../../support/paxos-values.js';

@@ -1,9 +1,10 @@
 import { expect } from 'chai';
 import { Clerk, startReplica, type RunningReplica } from '../../../src/index.js';
-import { LinkFaults } from '../../correctness/scenarios/link-faults.js';
+import { seededRandom } from '../../../src/runtime/random.js';
+import { FaultModel } from '../../correctness/scenarios/fault-model.js';
 import { untilAllServe, untilLogsAreIdle } from '../../support/all-serve.js';
 import { freePorts } from '../../support/free-ports.js';
-import { hangLimitMs, isExhaustive } from '../../support/run-settings.js';
+import { hangLimitMs, isExhaustive, seed } from '../../support/run-settings.js';
 import { until } from '../../support/until.js';
 
 const putCount = isExhaustive ? 500 : 200;
@@ -12,14 +13,14 @@ describe('A replica after a network partition', () => {
   it('catches up without client requests', async () => {
     const ports = await freePorts(3);
     const peers = ports.map((port, index) => ({ id: index + 1, address: `127.0.0.1:${port}` }));
-    const faults = new LinkFaults();
+    const faults = new FaultModel(3, seededRandom(seed));
     const replicas = await Promise.all(
       peers.map(({ id }) =>
         startReplica({
           id,
           peers,
           engine: 'paxos',
-          peerInterceptors: (peer) => [faults.interceptor(id, peer)],
+          injectFault: faults.injectFaultAt(id - 1),
         }),
       ),
     );
@@ -27,7 +28,7 @@ describe('A replica after a network partition', () => {
       await untilAllServe(replicas);
       await untilLogsAreIdle(replicas);
       const before = applied(replicas[2]!);
-      faults.partition([[1, 2], [3]]);
+      faults.partition([0, 1], [2]);
       await putAll(replicas.slice(0, 2).map(({ address }) => address));
       await until(
         'the majority has applied the puts',
@@ -35,6 +36,7 @@ describe('A replica after a network partition', () => {
         () => replicas.slice(0, 2).every((replica) => (applied(replica) ?? 0) >= putCount) || undefined,
       );
       expect(applied(replicas[2]!)).to.equal(before);
+      faults.tally.check();
 
       faults.heal();
       await until('the replica catches up', hangLimitMs, () => {

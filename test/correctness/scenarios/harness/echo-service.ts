@@ -1,8 +1,11 @@
-import type { Client, Interceptor, MethodDefinition, status } from '@grpc/grpc-js';
+import type { Client, MethodDefinition, status } from '@grpc/grpc-js';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { GetRequest } from '../../../../gen/synod/kv/v1/kv.js';
+import { DecideRequest, PaxosPeerServiceService } from '../../../../gen/synod/paxos/v1/paxos.js';
+import { Header } from '../../../../gen/synod/peer/v1/header.js';
 import type { InjectFault } from '../../../../src/grpc-server/call.js';
+import { byteCallWithDeadline } from '../../../../src/rpc/byte-stream.js';
 import type { Call } from '../../../../src/rpc/call.js';
 import { openChannel, unaryCall } from '../../../../src/rpc/channel.js';
 import { serveUnary } from '../../../../src/rpc/handlers.js';
@@ -26,6 +29,12 @@ const methodDefinition = (path: string, isStream: boolean): MethodDefinition<str
 const echo = methodDefinition('/test.Echo/Echo', false);
 const pipe = methodDefinition('/test.Echo/Pipe', true);
 const healthLike = methodDefinition('/grpc.health.v1.Health/Check', false);
+/** The text travels as the value of a decision, whose request has the header of a peer. */
+const peerEcho = {
+  ...echo,
+  path: PaxosPeerServiceService.decide.path,
+  requestDeserialize: (bytes: Buffer) => DecideRequest.decode(bytes).value.toString(),
+};
 
 /** A server that answers texts with themselves and remembers them, for tests of the fault model itself. */
 export class EchoService {
@@ -47,6 +56,7 @@ export class EchoService {
       return text;
     };
     serveUnary(this.#server, echo, answer);
+    serveUnary(this.#server, peerEcho, answer);
     serveUnary(this.#server, healthLike, answer);
     serveStream(this.#server, pipe, (send) => ({
       onMessage: (text) => {
@@ -63,17 +73,27 @@ export class EchoService {
     return service;
   }
 
-  connect(interceptor?: Interceptor): {
+  connect(): {
     readonly echo: Call<string, string>;
     readonly health: Call<string, string>;
   } {
-    const channel = this.#open(interceptor);
+    const channel = this.#open();
     return { echo: unaryCall(channel, echo), health: unaryCall(channel, healthLike) };
+  }
+
+  /** Connects as the server `source` does, with the transport of peers. */
+  connectPeer(source: number): Call<string, string> {
+    const call = byteCallWithDeadline(this.#open(), peerEcho.path);
+    const header = { ...Header.decode(new Uint8Array()), from: source + 1 };
+    return async (text, options) => {
+      const request = DecideRequest.encode({ header, slot: 0, value: Buffer.from(text), skipped: [] });
+      return toText(await call(Buffer.from(request.finish()), options));
+    };
   }
 
   /** Sends one text over a stream; resolves with what came back before the stream ended, and its code. */
   sendOverStream(text: string): Promise<{ readonly received: readonly string[]; readonly code: status }> {
-    const stream = this.#open(undefined).makeBidiStreamRequest(
+    const stream = this.#open().makeBidiStreamRequest(
       pipe.path,
       pipe.requestSerialize,
       pipe.responseDeserialize,
@@ -98,9 +118,8 @@ export class EchoService {
     return join(this.directory, 'echo.sock');
   }
 
-  #open(interceptor: Interceptor | undefined): Client {
-    const interceptors = interceptor === undefined ? [] : [interceptor];
-    const channel = openChannel({ kind: 'unix', path: this.#socket }, interceptors);
+  #open(): Client {
+    const channel = openChannel({ kind: 'unix', path: this.#socket });
     this.#channels.push(channel);
     return channel;
   }

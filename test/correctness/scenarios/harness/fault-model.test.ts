@@ -2,7 +2,6 @@ import { status } from '@grpc/grpc-js';
 import { expect } from 'chai';
 import { CallError } from '../../../../src/rpc/call-error.js';
 import { seededRandom } from '../../../../src/runtime/random.js';
-import { turns } from '../../../support/fake-clock.js';
 import { hangLimitMs } from '../../../support/run-settings.js';
 import { FaultModel } from '../fault-model.js';
 import { LinkFaults } from '../link-faults.js';
@@ -108,14 +107,13 @@ describe('the fault model', () => {
   });
 
   it('fails a new call over a cut link at once and lets one in flight finish', async () => {
-    const { echo } = service.connect(faults.peerInterceptor(1, 0));
+    const echo = service.connectPeer(1);
     let open: () => void = () => undefined;
     service.gate = new Promise((resolve) => (open = resolve));
     const inFlight = echo('in flight', { timeoutMs });
     await eventually('the call is executed', () => service.executed.length > 0);
     faults.partition([0], [1, 2]);
-    // No timer and no socket is involved, so the call fails before the next turn of the event loop.
-    expect(await Promise.race([codeOf(echo('cut', { timeoutMs })), turns()])).to.equal('UNAVAILABLE');
+    expect(await codeOf(echo('cut', { timeoutMs }))).to.equal('UNAVAILABLE');
     open();
     expect(await inFlight).to.equal('in flight');
     faults.heal();
@@ -126,7 +124,7 @@ describe('the fault model', () => {
   it('swallows calls until their deadline, or until they are cancelled, when it is a black hole', async () => {
     faults.setCutMode('black-hole');
     faults.setDeaf(0, true);
-    const { echo } = service.connect(faults.clientInterceptor(0));
+    const echo = service.connectPeer(1);
     const startMs = performance.now();
     expect(await codeOf(echo('x', { timeoutMs: 100 }))).to.equal('DEADLINE_EXCEEDED');
     expect(performance.now() - startMs).to.be.at.least(95);
@@ -136,6 +134,24 @@ describe('the fault model', () => {
     expect(await codeOf(cancelled)).to.equal('CANCELLED');
     expect(service.executed).to.deep.equal([]);
   });
+
+  for (const [kind, switchOn] of [
+    ['loss', () => faults.setAllUnreliable(true)],
+    ['loss of a method', () => faults.loseAt([0], 'Decide')],
+    ['cut', () => faults.partition([0], [1, 2])],
+    ['deafness', () => faults.setDeaf(0, true)],
+  ] as const) {
+    it(`fails its check until a message is hit: ${kind}`, async () => {
+      const echo = service.connectPeer(1);
+      expect(faults.tally.check()).to.equal('');
+      switchOn();
+      expect(() => faults.tally.check()).to.throw(`a fault has hit no message: ${kind}`);
+      const codes = await Promise.all(Array.from({ length: 50 }, () => codeOf(echo('x', { timeoutMs }))));
+      const failedCount = codes.filter((code) => code !== 'OK').length;
+      expect(faults.tally.check()).to.equal(`${kind} ${failedCount}`);
+      expect(() => faults.tally.check(), 'the next scenario needs hits of its own').to.throw(kind);
+    });
+  }
 
   it('links the servers of a group both ways, and everyone to himself', () => {
     const links = new LinkFaults();

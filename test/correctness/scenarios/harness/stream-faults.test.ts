@@ -1,4 +1,3 @@
-import { InterceptingCall } from '@grpc/grpc-js';
 import { expect } from 'chai';
 import { OmniPaxosPeerServiceService as definition } from '../../../../gen/synod/omnipaxos/v1/omnipaxos.js';
 import { exchangeCodec } from '../../../../src/engines/omnipaxos/wire.js';
@@ -6,7 +5,7 @@ import { CallError } from '../../../../src/rpc/call-error.js';
 import { seededRandom } from '../../../../src/runtime/random.js';
 import { filled, numbered, PeerStreams, sleep, type End } from '../../../support/peer-streams.js';
 import { hangLimitMs } from '../../../support/run-settings.js';
-import { FaultyStream } from '../faulty-stream.js';
+import { Lane } from '../faulty-stream.js';
 import { StreamFaults } from '../stream-faults.js';
 import { eventually } from '../wait-until.js';
 import { EchoService } from './echo-service.js';
@@ -23,7 +22,7 @@ describe('the faults of links that keep streams open', () => {
 
   beforeEach(async () => {
     faults = new StreamFaults(3, seededRandom(7));
-    streams = await PeerStreams.open();
+    streams = await PeerStreams.open((path) => faults.injectFaultAt(1)(path));
   });
 
   afterEach(() => {
@@ -31,11 +30,8 @@ describe('the faults of links that keep streams open', () => {
     streams.close();
   });
 
-  const dial = (): End => streams.dial(streams.channelTo(streams.port, faults.interceptor(0, 1)));
-  const connected = () => streams.connected(streams.channelTo(streams.port, faults.interceptor(0, 1)));
-
   it('touch nothing while there are none, and count what is sent both ways', async () => {
-    const { near, far } = await connected();
+    const { near, far } = await streams.connected();
     for (let number = 1; number <= 99; number += 3) {
       near.send(numbered(number), numbered(number + 1), numbered(number + 2));
       far.send(filled(1000));
@@ -55,7 +51,7 @@ describe('the faults of links that keep streams open', () => {
     ['back', () => faults.cutOneWay(1, 0)],
   ] as const) {
     it(`fail streams at once when their link is cut ${how}, and new ones until it is mended`, async () => {
-      const { near, far } = await connected();
+      const { near, far } = await streams.connected();
       faults.cut([0, 1], 2);
       await sleep(20);
       expect([near.ends, far.ends]).to.deep.equal([[], []]);
@@ -64,18 +60,19 @@ describe('the faults of links that keep streams open', () => {
       await eventually('both ends are notified', () => near.ends.length + far.ends.length === 2);
       expect(near.end).to.deep.include({ code: 'UNAVAILABLE', message: 'the link is cut' });
       expect(near.frames).to.have.length(1);
-      const refused = dial();
+      const refused = streams.dial();
+      refused.send(numbered(2));
       expect(refused.ends).to.deep.equal([]);
       await eventually('a new one fails', () => refused.ends.length === 1);
       expect(refused.end.code).to.equal('UNAVAILABLE');
       faults.link(0, 1);
-      await connected();
+      await streams.connected();
     });
   }
 
   it('swallow what is sent over a cut link, each way by itself, and nothing else', async () => {
     faults.mode = 'black-hole';
-    const { near, far } = await connected();
+    const { near, far } = await streams.connected();
     const exchange = async (number: number) => {
       near.send(numbered(number));
       far.send(numbered(number));
@@ -97,45 +94,63 @@ describe('the faults of links that keep streams open', () => {
     expect(far.numbers).to.deep.equal([0, 2, 4, 5]);
     expect(near.numbers).to.deep.equal([0, 2, 3, 5]);
     expect([near.ends, far.ends]).to.deep.equal([[], []]);
+    expect(faults.tally.check()).to.equal('cut 4');
     expect([near.stream.pendingBytes, far.stream.pendingBytes]).to.deep.equal([0, 0]);
     expect([faults.sent(0, 1).messages, faults.sent(1, 0).messages]).to.deep.equal([6, 6]);
   });
 
-  /** What comes of a message that is delayed, if this happens before and after it is sent. */
-  const arrivals = async (before: () => void, after: () => void): Promise<number[]> => {
-    faults = new StreamFaults(3, seededRandom(5));
+  it('show no progress for the bytes that they swallow', async () => {
     faults.mode = 'black-hole';
-    const { near, far } = await connected();
-    faults.unreliable = true;
-    before();
-    near.send(numbered(1));
-    expect(faults.sent(0, 1).messages).to.equal(2);
-    after();
-    await sleep(60);
-    faults.unreliable = false;
+    const { near, far } = await streams.connected();
+    const deliveredBytes = ({ stream }: End) => stream.progress!()!.deliveredBytes;
+    faults.cutOneWay(0, 1);
+    const [nearBefore, farBefore] = [deliveredBytes(near), deliveredBytes(far)];
+    // A connection sends a receipt if bytes keep arriving while it has nothing to send.
+    for (let frame = 0; frame < 3; frame += 1) {
+      near.send(filled(5000));
+      await sleep(50);
+    }
+    await eventually('they are on the link', () => faults.sent(0, 1).messages === 4);
     faults.heal();
-    near.send(numbered(2));
-    await eventually('the link carries', () => far.numbers.includes(2));
-    return far.numbers;
+    expect(deliveredBytes(far)).to.equal(farBefore);
+    expect(deliveredBytes(near), 'only responses to pings').to.be.below(nearBefore + 5000);
+    near.send(filled(5000));
+    await eventually('the link carries', () => far.frames.length === 2);
+    expect(deliveredBytes(far)).to.be.within(farBefore + 5000, farBefore + 10_000);
+  });
+
+  /** What comes of a frame that is delayed, if this happens to its link before and after it is sent. */
+  const arrivals = async (before: 'open' | 'cut', after: 'open' | 'cut'): Promise<number[]> => {
+    const delayMs = 5;
+    const arrived: number[] = [];
+    let state = before;
+    const link = { isOpen: () => state === 'open', meet: (left: Buffer) => ({ left, delayMs }) };
+    const lane = new Lane(link, (frame) => arrived.push(...frame));
+    lane.put(Buffer.of(1));
+    state = after;
+    // Timers fire in the order of their times, however late they are.
+    await sleep(10 * delayMs);
+    state = 'open';
+    lane.put(Buffer.of(2));
+    await eventually('the link carries', () => arrived.includes(2));
+    return arrived;
   };
-  const nothing = () => undefined;
-  const cut = () => faults.cut(0, 1);
 
   it('swallow what is on its way when the link is cut', async () => {
-    expect(await arrivals(nothing, nothing)).to.deep.equal([0, 1, 2]);
-    expect(await arrivals(nothing, cut)).to.deep.equal([0, 2]);
+    expect(await arrivals('open', 'open')).to.deep.equal([1, 2]);
+    expect(await arrivals('open', 'cut')).to.deep.equal([2]);
   });
 
   it('swallow what was sent while the link was cut, also if it is mended before it would have come', async () => {
-    expect(await arrivals(cut, () => faults.heal())).to.deep.equal([0, 2]);
+    expect(await arrivals('cut', 'open')).to.deep.equal([2]);
   });
 
   it('carry a stream that was opened over a cut link once it is mended', async () => {
     faults.mode = 'black-hole';
     faults.cut(0, 1);
-    const near = dial();
+    const near = streams.dial();
     near.send(numbered(1));
-    await sleep(40);
+    await eventually('it is on the link', () => faults.sent(0, 1).messages === 1);
     faults.heal();
     near.send(numbered(2));
     await eventually('it carries', () => streams.accepted[0]?.numbers.length === 1);
@@ -146,7 +161,7 @@ describe('the faults of links that keep streams open', () => {
   for (const which of ['dialing', 'serving'] as const) {
     it(`hides the end of the ${which} side until the link is healed`, async () => {
       faults.mode = 'black-hole';
-      const { near, far } = await connected();
+      const { near, far } = await streams.connected();
       const [ending, other] = which === 'dialing' ? [near, far] : [far, near];
       faults.cut(0, 1);
       ending.stream.end();
@@ -161,8 +176,8 @@ describe('the faults of links that keep streams open', () => {
   it('delay frames in their order and lose every tenth message, the same ones from the same seed', async () => {
     const loaded = async (seed: number, isAnswered: boolean) => {
       faults = new StreamFaults(2, seededRandom(seed));
-      const { near, far } = await connected();
-      faults.unreliable = true;
+      const { near, far } = await streams.connected();
+      faults.setUnreliable(true);
       const delaysMs: number[] = [];
       const sentMs = performance.now();
       near.onFrame = far.onFrame = () => delaysMs.push(performance.now() - sentMs);
@@ -172,7 +187,7 @@ describe('the faults of links that keep streams open', () => {
       };
       if (isAnswered) await load(far, () => faults.sent(1, 0).messages === 401);
       await load(near, () => faults.sent(0, 1).messages === 401);
-      faults.unreliable = false;
+      faults.setUnreliable(false);
       for (const end of [near, far]) end.send(numbered(401));
       const isOver = () => near.numbers.at(-1) === 401 && far.numbers.at(-1) === 401;
       await eventually('all have come', isOver);
@@ -194,23 +209,10 @@ describe('the faults of links that keep streams open', () => {
   it('do not hold a frame back for the delays of those before it', async () => {
     const [frameCount, delayMs] = [300, 20];
     let delivered = 0;
-    const inner = new InterceptingCall({
-      sendMessageWithContext: ({ callback }) => {
-        delivered += 1;
-        callback?.();
-      },
-      start: nothing,
-      sendMessage: nothing,
-      startRead: nothing,
-      halfClose: nothing,
-      cancelWithStatus: nothing,
-      getPeer: () => 'none',
-      getAuthContext: () => null,
-    });
     const link = { isOpen: () => true, meet: (left: Buffer) => ({ left, delayMs }) };
-    const { call } = new FaultyStream(inner, link, link, nothing);
+    const lane = new Lane(link, () => (delivered += 1));
     for (let frame = 0; frame < frameCount; frame += 1)
-      await new Promise((callback) => call.sendMessageWithContext({ callback }, Buffer.alloc(1)));
+      await new Promise<void>((onSent) => lane.put(Buffer.alloc(1), onSent));
     expect(delivered, 'frames delivered before the last one is sent').to.equal(0);
     // Timers fire in the order of their times, however late they are.
     await sleep(3 * delayMs);
@@ -247,13 +249,13 @@ describe('the faults of links that keep streams open', () => {
     it('know no server that is not there', () => {
       const model = new StreamFaults(2, seededRandom(1));
       expect(() => model.cut(0, 2)).to.throw(RangeError, 'to server 2');
-      expect(() => model.interceptor(-1, 0)).to.throw(RangeError);
+      expect(() => model.isOpen(-1, 0)).to.throw(RangeError);
     });
   });
 
   it('count a unary call as two messages, and cut and lose it whole', async () => {
-    const service = await EchoService.start();
-    const { echo } = service.connect(faults.interceptor(0, 1));
+    const service = await EchoService.start(faults.injectFaultAt(1));
+    const echo = service.connectPeer(0);
     const codeOf = (text: string, timeoutMs = hangLimitMs): Promise<string> =>
       echo(text, { timeoutMs }).then(
         () => 'OK',
@@ -268,8 +270,9 @@ describe('the faults of links that keep streams open', () => {
     expect(await codeOf('cut')).to.equal('UNAVAILABLE');
     faults.mode = 'black-hole';
     expect(await codeOf('swallowed', 50)).to.equal('DEADLINE_EXCEEDED');
+    await eventually('it is on the link', () => faults.rpcCount === 3);
     faults.heal();
-    faults.unreliable = true;
+    faults.setUnreliable(true);
     const codes: string[] = [];
     for (let call = 0; call < 120; call += 1) codes.push(await codeOf('tried'));
     const answered = codes.filter((code) => code === 'OK').length;
@@ -279,6 +282,9 @@ describe('the faults of links that keep streams open', () => {
     expect(answered).to.be.within(80, executed - 3);
     expect(new Set(service.executed)).to.deep.equal(new Set(['passes', 'tried']));
     expect(faults.rpcCount).to.equal(123);
+    expect(() => faults.tally.check(), 'only frames are delayed').to.throw(
+      'a fault has hit no message: delay',
+    );
     await service.close();
   });
 });

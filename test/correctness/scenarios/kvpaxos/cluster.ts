@@ -57,7 +57,6 @@ export class KvpaxosCluster extends KeyValueCluster {
       engine: 'paxos',
       ...this.options.replicaOptions,
       injectFault: this.faults.injectFaultAt(server),
-      peerInterceptors: (id) => [this.faults.peerInterceptor(server, id - 1)],
     };
   }
 }

@@ -10,7 +10,7 @@ import { compareBallots, formatBallot, type Ballot } from '../../../../src/repli
 import type { Random } from '../../../../src/runtime/random.js';
 import { defaultElectionTimeoutMs } from '../../../../src/bootstrap/defaults.js';
 import { AppliedLogs } from '../applied-logs.js';
-import type { CutMode } from '../link-faults.js';
+import type { CutMode } from '../peer-calls.js';
 import { heads } from '../random-choices.js';
 import { repetitions, type Observed } from '../report.js';
 import { StreamFaults } from '../stream-faults.js';
@@ -353,7 +353,7 @@ export class OmnipaxosCluster implements Observed {
         : diskOptions(this.directory, server)),
       peers: this.servers.map((member) => ({ id: member + 1, address: this.#address(member) })),
       me: server + 1,
-      peerInterceptors: (id) => [this.faults.interceptor(server, id - 1)],
+      injectFault: this.faults.injectFaultAt(server),
       onFailure: (error) => this.#failed(error),
       electionTimeoutMs: this.electionTimeoutMs,
     });

@@ -40,7 +40,7 @@ export class KvomnipaxosCluster extends KeyValueCluster {
     const { serverCount, random } = options;
     super(directory, serverCount, options.attemptTimeoutMs);
     this.faults = new StreamFaults(serverCount, random);
-    this.#clients = this.servers.map(() => new ClientFaults(random));
+    this.#clients = this.servers.map(() => new ClientFaults(random, this.faults.tally));
   }
 
   static start(options: KvomnipaxosClusterOptions): Promise<KvomnipaxosCluster> {
@@ -72,7 +72,7 @@ export class KvomnipaxosCluster extends KeyValueCluster {
 
   /** Switches message loss and delays on or off, for servers and clients. */
   setUnreliable(unreliable: boolean): void {
-    this.faults.unreliable = unreliable;
+    this.faults.setUnreliable(unreliable);
     for (const client of this.#clients) client.unreliable = unreliable;
   }
 
@@ -131,12 +131,12 @@ export class KvomnipaxosCluster extends KeyValueCluster {
   }
 
   protected override replicaOptions(server: number, directory: string): Partial<StartReplicaOptions> {
+    const ofPeers = this.faults.injectFaultAt(server);
     return {
       ...this.options.replicaOptions,
       ...(this.options.disk === true ? { dataDirectory: `${directory}/${server}` } : {}),
       engine: 'omnipaxos',
-      injectFault: this.#client(server).injectFault,
-      peerInterceptors: (id) => [this.faults.interceptor(server, id - 1)],
+      injectFault: (path) => ofPeers(path) ?? this.#client(server).injectFault(path),
     };
   }
 

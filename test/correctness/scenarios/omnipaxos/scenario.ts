@@ -1,4 +1,4 @@
-import type { CutMode } from '../link-faults.js';
+import type { CutMode } from '../peer-calls.js';
 import { partOf, scenario, timeoutMs, type Scenario } from '../report.js';
 import { OmnipaxosCluster, type OmnipaxosClusterOptions } from './cluster.js';
 

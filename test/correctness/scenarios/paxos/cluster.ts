@@ -1,8 +1,9 @@
-import { InterceptingCall, type Interceptor } from '@grpc/grpc-js';
 import { expect } from 'chai';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
+import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
+import type { CallObserver, InjectFault } from '../../../../src/grpc-server/call.js';
+import { withFault } from '../../../../src/grpc-server/fault.js';
 import { makePaxosPeer, type PaxosPeer, type RunningPaxosPeer } from '../../../../src/index.js';
 import type { Random } from '../../../../src/runtime/random.js';
 import { hangLimitMs } from '../../../support/run-settings.js';
@@ -27,6 +28,11 @@ const roundTimeoutMs = 2 * hangLimitMs;
 const watchMs = disturbedMs(3000);
 /** Exceeds the time for which a peer holds back a decision. */
 const heldBackMs = 10;
+
+/** All peers share one event loop, so a message is in its socket for some turns at most, however slow the machine is. */
+async function crossSockets(): Promise<void> {
+  for (let turn = 0; turn < 20; turn += 1) await nextTurn();
+}
 
 const decoder = new TextDecoder();
 const encoder = new TextEncoder();
@@ -100,8 +106,7 @@ export class PaxosCluster implements Observed {
       ...diskOptions(this.directory, index),
       peers: this.indices.map((member) => ({ id: member + 1, address: this.#address(member) })),
       me: index + 1,
-      injectFault: this.faults.injectFaultAt(index),
-      peerInterceptors: (id) => [this.#countCalls, this.faults.peerInterceptor(index, id - 1)],
+      injectFault: this.#countingCalls(this.faults.injectFaultAt(index)),
       roundTimeoutMs,
     });
     this.#running.set(index, running);
@@ -163,7 +168,9 @@ export class PaxosCluster implements Observed {
   /** Waits until no call is in flight. */
   async waitForCalls(): Promise<void> {
     await sleep(heldBackMs);
+    await crossSockets();
     await eventually('no call is in flight', () => this.#completedCalls === this.#startedCalls);
+    await crossSockets();
   }
 
   /** Checks that no peer starts another call after those in flight. */
@@ -187,18 +194,13 @@ export class PaxosCluster implements Observed {
     await rm(this.directory, { recursive: true, force: true });
   }
 
-  readonly #countCalls: Interceptor = (options, nextCall) =>
-    new InterceptingCall(nextCall(options), {
-      start: (metadata, _listener, next) => {
-        this.#startedCalls += 1;
-        next(metadata, {
-          onReceiveStatus: (status, pass) => {
-            this.#completedCalls += 1;
-            pass(status);
-          },
-        });
-      },
-    });
+  #countingCalls(injectFault: InjectFault): InjectFault {
+    const observer: CallObserver = {
+      onStart: () => (this.#startedCalls += 1),
+      onEnd: () => (this.#completedCalls += 1),
+    };
+    return (path) => ({ wrap: (handler) => withFault({ ...handler, observer }, injectFault(path) ?? {}) });
+  }
 
   #address(index: number): string {
     return `unix:${join(this.directory, `${index}.sock`)}`;

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { CutMode } from '../link-faults.js';
+import type { CutMode } from '../peer-calls.js';
 import { disturbedMs, scenario, timeoutMs } from '../report.js';
 import { PaxosCluster } from './cluster.js';
 

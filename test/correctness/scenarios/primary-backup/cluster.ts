@@ -13,6 +13,7 @@ import { hangLimitMs } from '../../../support/run-settings.js';
 import { CountedClerk } from '../counted-clerk.js';
 import { noAttemptTimeoutMs, withCluster } from '../key-value-cluster.js';
 import { ownStream } from '../random-choices.js';
+import { FaultTally } from '../fault-tally.js';
 import { ReceiverFaults } from '../receiver-faults.js';
 import type { Observed } from '../report.js';
 import { eventually } from '../wait-until.js';
@@ -48,6 +49,7 @@ export const manyDeadPings = 30;
  */
 export class PrimaryBackupCluster implements Observed {
   readonly peerCount: number;
+  readonly faults = { tally: new FaultTally() };
   #operationCount = 0;
   /** RPCs received by earlier processes of the view service. */
   #endedViewRpcs = 0;
@@ -65,7 +67,7 @@ export class PrimaryBackupCluster implements Observed {
     { serverCount, random }: PrimaryBackupClusterOptions,
   ) {
     this.peerCount = serverCount;
-    this.#receivers = this.servers.map(() => new ReceiverFaults(ownStream(random)));
+    this.#receivers = this.servers.map(() => new ReceiverFaults(ownStream(random), this.faults.tally));
   }
 
   /** Starts the view service only. */
@@ -138,7 +140,7 @@ export class PrimaryBackupCluster implements Observed {
   async startServer(server: number, options: ServerOptions = {}): Promise<void> {
     await this.#killed.get(server);
     const receiver = this.#receiver(server);
-    receiver.unreliable = false;
+    this.setUnreliable(server, false);
     const running = await startPrimaryBackup({
       viewService: this.viewService.address,
       ...options,
@@ -161,11 +163,19 @@ export class PrimaryBackupCluster implements Observed {
 
   setUnreliable(server: number, unreliable: boolean): void {
     this.#receiver(server).unreliable = unreliable;
+    this.faults.tally.set(
+      'loss',
+      this.#receivers.some((receiver) => receiver.unreliable),
+    );
   }
 
   /** Makes a server discard all RPCs of these methods; an empty list ends that. */
   loseAt(server: number, ...methods: readonly string[]): void {
     this.#receiver(server).lostMethods = new Set(methods);
+    this.faults.tally.set(
+      'loss of a method',
+      this.#receivers.some(({ lostMethods }) => lostMethods.size > 0),
+    );
   }
 
   /**

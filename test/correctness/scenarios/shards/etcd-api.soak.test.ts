@@ -115,6 +115,7 @@ describe('the etcd API over three groups', () => {
       await frozen;
       await clerk.leases.revoke(id);
       for (const key of keys) expect(await clerk.get(key)).to.equal('');
+      await eventually('the move loses a frame', () => groups.brokenStreams > 0);
       groups.isLost = () => false;
       await groups.settled();
       await attach(8);

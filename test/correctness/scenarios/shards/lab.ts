@@ -4,6 +4,7 @@ import type { Clerk } from '../../../../src/index.js';
 import type { Random } from '../../../../src/runtime/random.js';
 import { Groups, type GroupsOptions } from '../../../support/groups.js';
 import { hangLimitMs } from '../../../support/run-settings.js';
+import { FaultTally } from '../fault-tally.js';
 import { drawLoss } from '../receiver-faults.js';
 import { isExhaustive, scenario } from '../report.js';
 import { engines } from '../variant.js';
@@ -29,12 +30,19 @@ export function shardScenario(
   const { groups: count = 4, replicas = isExhaustive ? 3 : 1 } = options;
   for (const engine of engines)
     scenario('shards', `${title} (${engine})`, timeoutMs, ({ random, observe }) => {
-      const counts = observe({ peerCount: count * replicas, rpcCount: 0, operationCount: 0 });
+      const tally = new FaultTally();
+      const counts = observe({
+        peerCount: count * replicas,
+        rpcCount: 0,
+        operationCount: 0,
+        faults: { tally },
+      });
       let isLossy = false;
       const injectFault = (path: string) => {
         counts.rpcCount += 1;
         if (/KVService|ShardService/.test(path)) counts.operationCount += 1;
         const lost = isLossy && path.includes('KVService') ? drawLoss(random) : undefined;
+        if (lost !== undefined) tally.hit('loss');
         return lost && { lost };
       };
       // All replicas share one event loop.
@@ -48,7 +56,11 @@ export function shardScenario(
         await groups.allow('');
         await groups.split(...keys.slice(1).map((key) => key[0]!));
         groups.isLost = () => isLossy && random.below(30) === 0;
-        await body(groups, { random, setLossy: (next) => (isLossy = next) });
+        const setLossy = (next: boolean): void => {
+          isLossy = next;
+          tally.set('loss', next);
+        };
+        await body(groups, { random, setLossy });
       });
     });
 }

@@ -21,6 +21,7 @@ import { freePorts } from '../../../support/free-ports.js';
 import type { Groups } from '../../../support/groups.js';
 import { hangLimitMs } from '../../../support/run-settings.js';
 import { until } from '../../../support/until.js';
+import { eventually } from '../wait-until.js';
 import { shardScenario } from './lab.js';
 
 const steps = [
@@ -58,9 +59,11 @@ const atStep = (groups: Groups, wanted: string, action: () => unknown) =>
 
 /** Begins the move to group 3, and holds it after its first piece while `action` runs. */
 async function duringMove(groups: Groups, action: () => Promise<unknown>) {
+  const brokenBefore = groups.brokenStreams;
   const held = atStep(groups, 'import', () => (groups.isLost = (from, to) => from === 2 && to === 3));
   await Promise.all([held, groups.beginMove('5', 3)]);
   await action();
+  await eventually('the move loses a frame', () => groups.brokenStreams > brokenBefore);
   groups.isLost = () => false;
   await groups.settled();
   expect(await groups.ownerOf('5')).to.equal(3);
@@ -111,6 +114,7 @@ describe('moves', () => {
             100,
           );
           await groups.expectKeyCounts([0, 0, 2]);
+          if (fault === 'cut off') expect(groups.brokenStreams).to.be.above(0);
         },
         threeGroups,
       );

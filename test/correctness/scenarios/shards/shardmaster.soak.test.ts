@@ -79,6 +79,7 @@ describe('shardmaster', () => {
         );
       }
       expect([...reasons]).to.deep.equal(['NOT_PROPOSED']);
+      expect(groups.brokenStreams).to.be.above(0);
     },
     { groups: 1, replicas: 3, optionsOf: () => ({ electionTimeoutMs: 2000 }) },
   );
