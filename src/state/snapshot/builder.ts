@@ -32,7 +32,6 @@ import {
   type SnapshotHeader,
 } from '../chunks/format.js';
 import { SnapshotReader } from './reader.js';
-import { hasVersionsOfThree, textsOfThree, threeWithVersions } from '../upgrade/version-three.js';
 import { decodeChunk, encodeChunk } from './wire.js';
 import { createSnapshot, snapshotChecksum, toHex, type ViewSnapshot } from './writer.js';
 
@@ -72,7 +71,7 @@ function checkHeader(header: SnapshotHeader, own: SessionParameters): void {
   const { snapshotFormat, hasVersionedStore, hasLimits } = stateVersionOf(header.stateVersion);
   const isOwnFormat =
     header.formatVersion === snapshotFormat && hasVersionedStore === (header.revisions !== undefined);
-  if (!isOwnFormat && !hasVersionsOfThree(header)) {
+  if (!isOwnFormat) {
     throw new InvalidSnapshot(
       `its format version is ${header.formatVersion}, which does not match state version ${header.stateVersion}`,
     );
@@ -161,22 +160,16 @@ export class StateBuilder implements SnapshotBuilder {
         membership,
         limits,
       };
-      const isConverted = hasVersionsOfThree(completed.header);
-      const digest = digestOf({
-        ...rest,
-        store: this.#versions ?? this.#entries.counters,
-        version: isConverted ? threeWithVersions : version,
-      });
+      const digest = digestOf({ ...rest, store: this.#versions ?? this.#entries.counters });
       const checksum = snapshotChecksum(digest, this.#hash);
       if (Buffer.compare(checksum, completed.checksum) !== 0) {
         throw new InvalidSnapshot(
           `its digest and hash are ${toHex(completed.checksum)}, but its content yields ${toHex(checksum)}`,
         );
       }
-      const built = this.#versions ? new VersionedTexts(this.#versions.finish()) : this.#entries.finish();
-      const store = isConverted ? textsOfThree(built) : built;
+      const store = this.#versions ? new VersionedTexts(this.#versions.finish()) : this.#entries.finish();
       this.#phase = { kind: 'finished', state: { store, ...rest, through, clusterId } };
-      return { through, digest: isConverted ? digestOf({ store: store.counters, ...rest }) : digest };
+      return { through, digest };
     });
   }
 
