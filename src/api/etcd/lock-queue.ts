@@ -15,7 +15,7 @@
  * A removal thus finds the revision that it requires only if no call has acquired the lock with that key. A full quota can refuse the
  * write of rule 3, but only for a key that has reached `claimVersionLimit`. The removal of such a key also requires that it still waits.
  *
- * etcd does not follow rule 3, and neither does another group that is not upgraded yet. A removal is therefore repeated only briefly,
+ * etcd does not follow rule 3, and grants the locks after a move back. A removal is therefore repeated only briefly,
  * unless `allRewriteClaims` held before its write was made. The same decides whether a write in doubt is followed up.
  */
 

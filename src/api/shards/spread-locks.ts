@@ -1,6 +1,5 @@
 import { KVService as service, type TxnRequest, type TxnResponse } from '../../../gen/etcdserverpb/rpc.js';
 import { KVServiceService as sessionService } from '../../../gen/synod/kv/v1/kv.js';
-import type { Group } from '../../../gen/synod/shard/v1/state.js';
 import type { Caller } from '../../replicated-log/authors-wire.js';
 import { CallError } from '../../rpc/call-error.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
@@ -9,7 +8,6 @@ import type { KeyRange } from '../../state/mvcc/key-range.js';
 import { clientId, type ClientId, type Session } from '../../state/operation.js';
 import { mapOf } from '../../state/shards/map-versions.js';
 import { groupOf } from '../../state/shards/map.js';
-import { stateVersionOf } from '../../state/versions.js';
 import { callerOf } from '../call/caller.js';
 import { GroupUnavailable } from '../call/errors.js';
 import type { Detour, TaskRunner } from '../call/task.js';
@@ -35,18 +33,10 @@ const changedIn = ({ header, succeeded }: TxnResponse): Changed => ({
 const isRecordedNotHere = (error: unknown): boolean =>
   error instanceof CallError && error.reason === 'NOT_HERE';
 
-/** What this replica keeps of another group. */
-interface OtherGroup {
-  readonly session: LockSession;
-  /** The last answer to whether its state version has `rewritesClaims`. Only the first one is waited for. */
-  rewritesClaims: Promise<boolean>;
-  isAsked: boolean;
-}
-
 /** The keys of locks and elections, in whichever group they are. A call waits at the replica that has received it. */
 export class SpreadLockKeys extends LockKeys {
   /** By cluster id. */
-  readonly #others = new Map<string, OtherGroup>();
+  readonly #sessions = new Map<string, LockSession>();
 
   constructor(
     private readonly queries: GroupQueries,
@@ -54,19 +44,6 @@ export class SpreadLockKeys extends LockKeys {
     feed: WatchFeed,
   ) {
     super(tasks, feed);
-  }
-
-  /** Each group has its own state version, and the members of any group grant locks. */
-  override async allRewriteClaims(): Promise<boolean> {
-    const { local } = this.queries;
-    const isLocallyTrue = await super.allRewriteClaims();
-    if (!isLocallyTrue || !local.hasLanes) return isLocallyTrue;
-    const { groups } = mapOf(local.sharding);
-    const others = groups.filter(
-      ({ number, peerAddresses }) => number !== local.number && peerAddresses.length > 0,
-    );
-    const answers = await Promise.all(others.map((group) => this.#rewritesClaims(group)));
-    return answers.every(Boolean);
   }
 
   protected override detourOf(request: TxnRequest, recording: Recording | undefined): Detour<Changed> {
@@ -96,7 +73,7 @@ export class SpreadLockKeys extends LockKeys {
     const send = async (session: Session): Promise<Changed> =>
       changedIn(await this.#call(clusterId, service.txn, request, session, caller));
     try {
-      return await this.#otherGroup(clusterId).session.write({ ...recording, send, repeat: send });
+      return await this.#sessionIn(clusterId).write({ ...recording, send, repeat: send });
     } catch (error) {
       // The next attempt looks for the owner again, and has another sequence.
       const isElsewhere = isRecordedNotHere(error) || error instanceof GroupUnavailable;
@@ -104,27 +81,8 @@ export class SpreadLockKeys extends LockKeys {
     }
   }
 
-  async #rewritesClaims({ clusterId }: Group): Promise<boolean> {
-    const other = this.#otherGroup(clusterId);
-    if (await other.rewritesClaims) return true;
-    if (other.isAsked) return false;
-    other.isAsked = true;
-    void this.#askVersion(clusterId).then((answer) => {
-      other.rewritesClaims = Promise.resolve(answer);
-      other.isAsked = false;
-    });
-    return false;
-  }
-
-  #askVersion(clusterId: string): Promise<boolean> {
-    return this.#call(clusterId, sessionService.describe, { wantsHistoryId: false }).then(
-      ({ stateVersion }) => stateVersionOf(stateVersion).rewritesClaims,
-      () => false,
-    );
-  }
-
-  #otherGroup(clusterId: string): OtherGroup {
-    const known = this.#others.get(clusterId);
+  #sessionIn(clusterId: string): LockSession {
+    const known = this.#sessions.get(clusterId);
     if (known !== undefined) return known;
     const open = async (): Promise<ClientId> =>
       clientId((await this.#call(clusterId, sessionService.openSession, {})).clientId);
@@ -133,9 +91,8 @@ export class SpreadLockKeys extends LockKeys {
         if (!isRecordedNotHere(error)) throw error;
       });
     const session = new LockSession({ open, writeNothing });
-    const other = { session, rewritesClaims: this.#askVersion(clusterId), isAsked: false };
-    this.#others.set(clusterId, other);
-    return other;
+    this.#sessions.set(clusterId, session);
+    return session;
   }
 
   /** Calls one group, and no other. @throws CallError */

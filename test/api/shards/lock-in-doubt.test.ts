@@ -6,7 +6,6 @@ import { internalCall } from '../../../src/api/call/call.js';
 import { CallError } from '../../../src/rpc/call-error.js';
 import type { VotingCluster } from '../../../src/sim/clusters/voting-cluster.js';
 import { encodeStoreOperation } from '../../../src/state/codec/store-wire.js';
-import { latestVersion, type StateVersion } from '../../../src/state/versions.js';
 import { seed } from '../../support/run-settings.js';
 import { SimulatedGroups } from '../../support/simulated-groups.js';
 
@@ -19,8 +18,7 @@ for (const direction of ['from group 1 to group 2', 'from group 2 to group 1'])
     let owner: VotingCluster;
     const claim = () => groups.latest(owner).view().get(`${prefix}lock/7`);
 
-    /** @param version what the owner of the lock reports, as a group of an earlier release does */
-    async function start(version?: StateVersion): Promise<void> {
+    async function start(): Promise<void> {
       groups = new SimulatedGroups('omnipaxos', seed, undefined, { replicaCount: 1 });
       const root = await groups.start(groups.root);
       const two = await groups.add('two');
@@ -31,8 +29,6 @@ for (const direction of ['from group 1 to group 2', 'from group 2 to group 1'])
         prefix: Buffer.from('t/a/'),
         action: { $case: 'group', value: 2 },
       });
-      if (version)
-        Object.defineProperty(groups.latest(owner).group.options.state, 'version', { value: version });
       await groups.control.pass(5000);
       await groups.call(root, LeaseService.leaseGrant, { ID: 7n, TTL: 600n });
       // The other group then knows the lease, and has a session for claims.
@@ -95,13 +91,6 @@ for (const direction of ['from group 1 to group 2', 'from group 2 to group 1'])
       const heal = await loseResponse();
       await groups.call(owner, LockService.lock, request);
       heal();
-      await groups.control.pass(10_000);
-      expect(claim()).not.to.equal(undefined);
-    });
-
-    it('is not removed late while the other group has an earlier state version', async () => {
-      await start({ ...latestVersion, number: 16 });
-      (await loseResponse())();
       await groups.control.pass(10_000);
       expect(claim()).not.to.equal(undefined);
     });
