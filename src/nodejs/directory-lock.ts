@@ -123,7 +123,7 @@ async function takeLock(directory: string): Promise<readonly DirectoryLock[]> {
     if (folderLock !== undefined) parts.push(folderLock);
     parts.push(await listenAt(draft));
     if (!(await becomeHighest(folder, draft))) throw new DirectoryInUse(directory);
-    // Earlier versions hold only this socket. It keeps them out while this process runs, and this process while they run.
+    // This socket has no file, so it still excludes a second process if an operator removes the folder as a stale lock.
     if (process.platform === 'linux') parts.push(await holdAbstractSocket(directory, 'synod'));
     return parts;
   } catch (error) {

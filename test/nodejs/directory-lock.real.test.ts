@@ -162,7 +162,7 @@ describe('lockDirectory', () => {
       const isBound = async (name: string): Promise<boolean> =>
         (await readFile('/proc/net/unix', 'utf8')).includes(` ${`@${name}`.padEnd(108, '@')}\n`);
 
-      it('holds the address of earlier releases until the release of the lock', async () => {
+      it('holds an abstract address until the release of the lock', async () => {
         const lock = await lockDirectory(directory);
         expect(await isBound(await nameOf('synod'))).to.equal(true);
         await lock.release();
