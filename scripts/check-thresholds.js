@@ -5,7 +5,7 @@ import { oldestServedVersion, rulesOf } from '../src/state/upgrade/thresholds.ts
 /** The files that can meet an earlier version, each with the flags that it may test. */
 const exceptions = {
   // A replica that is closed to clients votes, applies and transfers state, possibly beside an earlier release.
-  'src/replica/wiring.ts': ['reportsVotes', 'namesAuthors'],
+  'src/replica/wiring.ts': ['reportsVotes', 'namesAuthors', 'ownsSlots'],
   'src/replica/snapshots/backlog.ts': ['hasBacklog'],
   'src/trail/recorder.ts': ['namesAuthors'],
   'src/sim/clusters/earlier-writes.ts': ['hasRandomSessionIds', 'hasVersionedStore'],
@@ -15,9 +15,8 @@ const exceptions = {
   'src/replica/state-file/keeper.ts': ['hasLargeStores', 'hasSummarizedKeys', 'copiesRows'],
   'src/replica/state-file/writer.ts': ['hasSummarizedKeys'],
   'src/server/member-move.ts': ['hasMemberDirectory'],
-  // Another group may not be upgraded yet, and etcd has no state version.
-  'src/api/shards/spread-locks.ts': ['rewritesClaims'],
-  'src/replica/shards/map-copies.ts': ['hasQuotas', 'hasQuotaHeadroom'],
+  // A client can reach a cluster of an earlier release, and etcd has no state version.
+  'src/migration/copy.ts': ['keepsRoutes'],
   'src/client/calls/group-client.ts': ['hasSessionMetadata'],
 };
 

@@ -9,7 +9,7 @@ import { dirname } from 'node:path';
 import { MaintenanceService } from '../../gen/etcdserverpb/rpc.js';
 import type { ApplyResponse } from '../../gen/synod/admin/v1/admin.js';
 import type { Auth } from '../state/auth/auth.js';
-import { hasChangedOver, holdsLeases } from '../state/messages/changeover.js';
+import { holdsLeases } from '../state/messages/changeover.js';
 import type { FreezeAction } from '../state/import/steps.js';
 import { checkOneSynod } from './addresses.js';
 import { clearAlarm, foreignAlarm, hasAlarm, rejectsWrites } from './alarm.js';
@@ -64,9 +64,6 @@ export interface Returned {
 }
 
 const etcdResponds = 'a server responds at --to; stop it first';
-
-const unknownRoutes =
-  'before state version 18, Synod does not know where its relays lead; upgrade all replicas of Synod and run `synod finish-upgrade`, or give --accept-loss to return without that check';
 
 const choices =
   'To keep etcd as it is, run the command with --snapshot and --accept-loss, which hands over without equal stores. To discard its changes, stop etcd, and either restore it again or run --abort --accept-loss';
@@ -240,8 +237,6 @@ export class Return {
    */
   async #relayObstacles(state: ApplyResponse, clusterId: string | undefined): Promise<string[]> {
     const { servers, acceptsLoss } = this.options;
-    // Only the relays of a cluster that a move has opened have clients.
-    if (!state.keepsRoutes) return hasChangedOver(state) && !acceptsLoss ? [unknownRoutes] : [];
     const target = { flag: '--to', clusterId, members: servers.named } as const;
     const problems = await Promise.all(
       state.relayRoutes.map((route) => relayProblem(servers, target, route)),

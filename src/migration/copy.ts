@@ -45,11 +45,14 @@ const comparisonAttempts = 3;
 
 /**
  * Reads the state of the import linearizably.
- * @throws Refusal if Synod runs an earlier release, which could not record a lapse of the fence
+ * @throws Refusal if Synod has an earlier state version, which records neither etcd's users nor where the relays lead
  */
 export async function importStateOf(synod: Endpoints): Promise<ApplyResponse> {
   const state = await synod.call(importService.apply, { step: undefined });
-  if (!state.canWatch) throw new Refusal('a move needs state version 17; upgrade all replicas of Synod');
+  if (!state.keepsRoutes)
+    throw new Refusal(
+      'this command needs state version 18; use the command of the release that the cluster runs, or run `synod finish-upgrade` on 0.8.0',
+    );
   return state;
 }
 

@@ -96,7 +96,7 @@ export class RelayKeeper {
   #dueRoute(): ImportAction | undefined {
     const { replica, route: whole } = this.options;
     const { relays, isImporting } = replica.administration;
-    if (isImporting || (whole ?? relays) === undefined || !replica.view().keepsRoutes) return undefined;
+    if (isImporting || (whole ?? relays) === undefined) return undefined;
     const replicaId = replica.identity.replica;
     // The relay's own address now leads to Synod.
     const route = whole && { target: whole.target, urls: [...whole.targetUrls] };

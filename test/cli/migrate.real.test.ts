@@ -120,14 +120,14 @@ describe('the refusals of synod migrate', () => {
     }
   });
 
-  it('refuse a Synod of an earlier release, which could not record a lapse of the fence', async () => {
+  it('refuse a Synod at state version 17, which does not record where its relays lead', async () => {
     const encode = ApplyResponse.encode.bind(ApplyResponse);
     const earlier = mock.method(ApplyResponse, 'encode', (response: ApplyResponse) =>
-      encode({ ...response, canWatch: false }),
+      encode({ ...response, keepsRoutes: false }),
     ).mock;
     try {
       for (const flag of ['--dry-run', '--fence', '--abort'])
-        expect(await migrate(flag), flag).to.match(/^3 [^]*state version 17/);
+        expect(await migrate(flag), flag).to.match(/^3 [^]*state version 18.*finish-upgrade/);
     } finally {
       earlier.restore();
     }

@@ -29,7 +29,7 @@ class World {
   readonly groups: SimulatedGroups;
   readonly random: Random;
   clusters: VotingCluster[] = [];
-  /** The groups of state version 17. */
+  /** The groups of state version 18. */
   old: VotingCluster[] = [];
   clerk!: LossyClerk;
   /** The clerk notices the end of a session only with its next write in that group. */
@@ -42,7 +42,7 @@ class World {
     this.groups = new SimulatedGroups(
       seed % 5 === 0 ? 'paxos' : 'omnipaxos',
       seed,
-      seed % 3 === 0 ? 17 : undefined,
+      seed % 3 === 0 ? 18 : undefined,
       {
         sessionParameters: { ...defaultSessionParameters, sessionLimit: tableSize },
         replicaCount: seed % 7 === 1 ? 3 : 1,
@@ -113,7 +113,7 @@ class World {
       await groups.control.until(() => cluster.isUp);
     }
     await groups.control.until(() =>
-      groups.replicasOf(cluster).every(({ group }) => group.options.state.version.number > 17),
+      groups.replicasOf(cluster).every(({ group }) => group.options.state.version.number > 18),
     );
     await groups.control.pass(3000);
   }

@@ -1,6 +1,5 @@
 import { expect } from 'chai';
-import { ShardServiceService as shards } from '../../gen/synod/shard/v1/shard.js';
-import { mapOf } from '../../src/state/shards/map-versions.js';
+import { undatedLoss } from '../../src/state/sessions/forgotten-starts.js';
 import { limits, World } from './request-world.js';
 
 describe('a late attempt', () => {
@@ -66,11 +65,15 @@ describe('a late attempt', () => {
   });
 
   it('does not run after a move to a group that has had no such call since its upgrade', async () => {
-    const world = new World('omnipaxos', 17);
+    const world = new World('omnipaxos', { replicaCount: 1 });
     const { groups } = world;
     await groups.start(groups.root);
-    await world.upgrade(await world.join());
-    await world.upgrade(groups.root);
+    // The raise to state version 18 leaves this in every group with shards.
+    for (const cluster of [groups.root, await world.join()]) {
+      const { state } = groups.latest(cluster).group.options;
+      state.requests.kept.addForgotten([undatedLoss]);
+      state.changed.emit();
+    }
     await groups.control.pass(2 * limits.aheadMs);
     const forgotten = world.name('forgotten');
     expect(await world.append('t/a/k', forgotten)).to.equal('ok');
@@ -98,31 +101,5 @@ describe('a late attempt', () => {
       outcomes.push(await world.append('k', name, restored));
     expect(outcomes).to.deep.equal(['ok', 'ok', 'REQUEST_EXPIRED']);
     expect(await world.valueOf('k', restored)).to.equal('xx');
-  });
-
-  it('is not accepted by a group that is not upgraded, nor is its id moved there', async () => {
-    const world = new World('omnipaxos', 17);
-    const { groups } = world;
-    await groups.start(groups.root);
-    const two = await world.join();
-    await world.moveTo(2);
-    await world.upgrade(groups.root);
-    expect(await world.append('t/a/k', world.name('early'))).to.equal('NOT_AVAILABLE');
-    await world.moveTo(1);
-    await groups.control.pass(2 * limits.aheadMs);
-    const name = world.name('timed');
-    expect(await world.append('t/a/k', name)).to.equal('ok');
-    await groups.call(groups.root, shards.move, {
-      prefix: Buffer.from('t/a/'),
-      action: { $case: 'group', value: 2 },
-    });
-    await groups.control.pass(3000);
-    expect(await world.append('t/a/k', name)).to.equal('ok');
-    await world.upgrade(two);
-    await world.groups.control.until(
-      () => mapOf(groups.latest(groups.root).group.sharding).moves.length === 0,
-    );
-    expect(await world.append('t/a/k', name)).to.equal('ok');
-    expect(await world.valueOf('t/a/k')).to.equal('x');
   });
 });

@@ -27,12 +27,8 @@ export class World {
   readonly groups: SimulatedGroups;
   #others = 0;
 
-  constructor(
-    engine: 'omnipaxos' | 'paxos' = 'omnipaxos',
-    earlierStateVersion?: number,
-    overrides: Partial<VotingClusterOptions> = {},
-  ) {
-    this.groups = new SimulatedGroups(engine, seed, earlierStateVersion, {
+  constructor(engine: 'omnipaxos' | 'paxos' = 'omnipaxos', overrides: Partial<VotingClusterOptions> = {}) {
+    this.groups = new SimulatedGroups(engine, seed, undefined, {
       keptRequestLimits: limits,
       electionTimeoutMs: 500,
       ...overrides,
@@ -108,18 +104,5 @@ export class World {
       action: { $case: 'group', value: group },
     });
     await groups.control.until(() => mapOf(groups.latest(groups.root).group.sharding).moves.length === 0);
-  }
-
-  async upgrade(cluster: VotingCluster) {
-    const { groups } = this;
-    for (const machine of cluster.machines) {
-      machine.endProcess('kill');
-      cluster.upgrade(machine);
-      cluster.boot(machine);
-      await groups.control.until(() => cluster.isUp);
-    }
-    await groups.control.until(() =>
-      groups.replicasOf(cluster).every(({ group }) => group.options.state.version.number > 17),
-    );
   }
 }

@@ -10,7 +10,7 @@ const dayMs = 24 * 3_600_000;
 const small = { keptRequestLimits: limits, checksForgottenStarts: true };
 
 async function started(overrides = { keptRequestLimits }, engine: 'omnipaxos' | 'paxos' = 'omnipaxos') {
-  const world = new World(engine, undefined, overrides);
+  const world = new World(engine, overrides);
   await world.groups.start(world.groups.root);
   return world;
 }

@@ -59,11 +59,11 @@ function stateOf(replica: VotingBackend, call: Call): ApplyResponse {
     hasShards: administration.sharding !== undefined,
     hasAccessFile: call.access?.file !== undefined,
     quotaCount: administration.quotas?.entries.length ?? 0,
-    // The commands of 0.7.0 read these two.
     canFence: true,
+    // The commands of 0.8.0 read this.
     canWatch: true,
     relayRoutes: (administration.relays?.routes ?? []).filter(({ replicaId }) => routed.includes(replicaId)),
-    keepsRoutes: view.keepsRoutes,
+    keepsRoutes: true,
   };
 }
 

@@ -28,7 +28,7 @@ type Marking = keyof typeof marks;
 async function mark(replica: ServiceBackend, action: Marking, signal: CancelSignal): Promise<boolean> {
   const { sharding } = replica.administration;
   const canChangeUsers = !isClosed(replica.administration) && (sharding?.group ?? rootGroup) === rootGroup;
-  if (!canChangeUsers || !replica.hasLeader || !replica.view().recordsProtection) return false;
+  if (!canChangeUsers || !replica.hasLeader) return false;
   const call = { ...internalCall(), signal };
   // The local state can have a mark that root has lifted since.
   await barrier(call, replica);

@@ -1,6 +1,6 @@
 import type { Handler, Method } from './method.js';
 
-/** The stage that rejects every call while the replica is closed for an upgrade; see closed-phase.ts. Later stages can rely on version 17. */
+/** The stage that rejects every call while the replica is closed for an upgrade; see closed-phase.ts. Later stages can rely on version 18. */
 export function requireOpen({ phase }: Method, next: Handler<Buffer>): Handler<Buffer> {
   if (phase === undefined || phase.isOpen) return next;
   const checked =

@@ -4,9 +4,6 @@ import { MemoryShares, type Holder } from '../../replica/queue/memory-shares.js'
 import type { Duplex, OpenDuplex } from '../../rpc/call.js';
 import { CallError } from '../../rpc/call-error.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
-import { notRemembered } from '../../replica/requests/call-errors.js';
-import { hasStart } from '../../state/sessions/request-name.js';
-import { badRequestId, requestIdProblem } from '../../state/validate.js';
 import { errorFromWire, frameBytes } from './exchange-service.js';
 import { responseLost, type LongResponse } from './long-response.js';
 import { remoteClient } from './remote-clients.js';
@@ -70,10 +67,6 @@ const tooManyCalls = (): CallError =>
     retryAfterMs: 50,
   });
 
-/** A group that is not upgraded yet takes the start of a call for a part of its request id. */
-const ofTimedCall = (error: CallError, name: string | undefined): CallError =>
-  error.message === badRequestId && requestIdProblem(name) === undefined ? notRemembered() : error;
-
 /** Calls to one replica of another group. None is sent before its first response, so a dead replica leaves no write in doubt. */
 export class GroupStream {
   /** Whether it takes further calls. */
@@ -119,8 +112,7 @@ export class GroupStream {
     session,
     caller,
   }: Outgoing): Promise<Buffer | LongResponse> {
-    return new Promise((resolve, fail) => {
-      const reject = hasStart(requestId) ? (error: CallError) => fail(ofTimedCall(error, requestId)) : fail;
+    return new Promise((resolve, reject) => {
       const [tag, bytes] = [(this.#lastTag += 1), request.length + callOverheadBytes];
       const holder = { user, connection: remoteClient(this, client) };
       if (!this.#memory.tryTake(holder, bytes)) throw tooManyCalls();

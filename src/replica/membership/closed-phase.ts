@@ -1,11 +1,11 @@
 /**
- * This release replays every state version, but serves only those from 17 on (R14). An older cluster cannot be converted one directory at
+ * This release replays every state version, but serves only those from 18 on (R14). An older cluster cannot be converted one directory at
  * a time, because an acknowledged write may exist only as votes. Its replicas therefore vote, apply and transfer state as usual, until a
  * command in the log has raised the version. Before that, a replica is closed: it executes no request, and proposes nothing else.
  *
- * A majority suffices for this raise, so that a dead member cannot keep the cluster closed. A member that returns with an earlier release
- * could not apply the raise, and would stall the cluster as its leader. A replica therefore accepts only Hellos from such a peer, and
- * refuses even those once the version is raised.
+ * A majority suffices for this raise, so that a dead member cannot keep the cluster closed. A member of an earlier release would serve
+ * clients at the old version, and one that cannot apply the raise would stall the cluster as its leader. Until the raise, a replica
+ * therefore accepts only Hellos from an earlier release. Afterwards, it admits one that applies the raise, and refuses the others.
  */
 
 import type { ReplicaId } from '../../replicated-log/ids.js';
@@ -26,7 +26,19 @@ import { named } from './operations.js';
 
 const pollMs = 50;
 
-const earlierRelease = 'a release before 0.7.0, or 0.7.0 with --hold-state-version';
+/** Release 0.8.0 serves at this version, and can raise it without a stop. */
+const lastUnservedVersion = oldestServedVersion - 1;
+
+/** The latest version that the sender's software applies. A replica with `--hold-state-version` announces a lower maximum. */
+const softwareVersionOf = ({ upgrade, maximumStateVersion }: Hello): number =>
+  upgrade?.stateVersion ?? maximumStateVersion;
+
+const hasRaised = (hello: Hello | undefined): boolean => (hello?.stateVersion ?? 0) >= oldestServedVersion;
+
+const remedyAt = (stateVersion: number): string =>
+  stateVersion === lastUnservedVersion
+    ? 'To upgrade without a stop, first run 0.8.0 on all members, this one too, and then `synod finish-upgrade`'
+    : 'To postpone the upgrade, start this replica with its earlier release';
 
 /** The cluster still runs a release beside which this one cannot serve. */
 export class EarlierRelease extends Error {
@@ -35,8 +47,8 @@ export class EarlierRelease extends Error {
   constructor(peers: readonly ReplicaId[], stateVersion: number) {
     super(
       `a cluster at state version ${stateVersion} cannot be upgraded one replica at a time, and ${named(peers)} still ` +
-        `${peers.length === 1 ? 'runs' : 'run'} ${earlierRelease}. Stop all members of all groups, then start them with this release ` +
-        'and their data directories. To postpone the upgrade, start this replica with its earlier release',
+        `${peers.length === 1 ? 'runs' : 'run'} 0.8.0 or earlier. ${remedyAt(stateVersion)}. To upgrade with a stop, save a backup, stop ` +
+        'all members of all groups, and start them with this release and their data directories; a cluster in memory needs a restore',
     );
     this.name = 'EarlierRelease';
   }
@@ -60,8 +72,10 @@ export type UpgradePhase = Pick<ClosedPhase, 'isOpen' | 'whenOpen' | 'trouble' |
 
 export class ClosedPhase {
   readonly #options: ClosedPhaseOptions;
-  /** The version that this replica proposes. A peer that announces less runs an earlier release. */
+  /** The version that this replica proposes. */
   readonly #target: number;
+  /** A peer whose software applies less runs an earlier release, which serves below the target. */
+  readonly #firstClosingVersion: number;
   readonly #opened = new Listeners<[]>();
   #isOpen = false;
   #isProposing = false;
@@ -70,6 +84,7 @@ export class ClosedPhase {
     this.#options = options;
     const { state, maximumStateVersion = stateVersions.maximum } = options;
     this.#target = Math.min(oldestServedVersion, maximumStateVersion);
+    this.#firstClosingVersion = Math.min(oldestServedVersion + 1, maximumStateVersion);
     const openIfRaised = (): void => {
       if (state.stateVersion < oldestServedVersion) return;
       state.changed.remove(openIfRaised);
@@ -106,13 +121,14 @@ export class ClosedPhase {
   }
 
   /** Decides which messages this replica accepts from the sender of a Hello. */
-  standingOf(peer: ReplicaId, { maximumStateVersion }: Hello): PeerStanding {
-    if (maximumStateVersion >= this.#target) return { kind: 'member' };
-    if (!this.#isRaised) return { kind: 'only-hellos' };
+  standingOf(peer: ReplicaId, hello: Hello): PeerStanding {
+    if (!this.#isEarlier(hello)) return { kind: 'member' };
+    if (!this.#isRaised && !hasRaised(hello)) return { kind: 'only-hellos' };
+    if (softwareVersionOf(hello) >= this.#target) return { kind: 'member' };
     return {
       kind: 'refused',
       reason:
-        `replica ${peer} cannot apply state version ${oldestServedVersion}, because it runs ${earlierRelease}. ` +
+        `replica ${peer} cannot apply state version ${oldestServedVersion}, because it runs a release before 0.8.0. ` +
         'Keep its data directory, and start it with the release of the other members',
     };
   }
@@ -164,7 +180,7 @@ export class ClosedPhase {
     if (inContact.some((id) => this.#hasRaised(id)))
       return 'catching up with the members that have completed it';
     const earlier = this.#earlierAmong(inContact);
-    if (earlier.length > 0) return `start ${named(earlier)} with this release, in place of ${earlierRelease}`;
+    if (earlier.length > 0) return `start ${named(earlier)} with this release, in place of 0.8.0 or earlier`;
     const epoch = this.#options.registry.epochs.current;
     if (includesMajority(epoch, inContact)) return undefined;
     const missing = epoch.voters.filter((id) => !inContact.includes(id));
@@ -177,7 +193,7 @@ export class ClosedPhase {
   }
 
   #hasRaised(peer: ReplicaId): boolean {
-    return (this.#options.helloProtocol.lastHello(peer)?.stateVersion ?? 0) >= oldestServedVersion;
+    return hasRaised(this.#options.helloProtocol.lastHello(peer));
   }
 
   /** This replica, and the peers whose last Hello it has. */
@@ -188,12 +204,18 @@ export class ClosedPhase {
       .filter((id) => id === registry.me || helloProtocol.lastHello(id) !== undefined);
   }
 
+  #isEarlier(hello: Hello | undefined): boolean {
+    return hello !== undefined && softwareVersionOf(hello) < this.#firstClosingVersion;
+  }
+
   #earlierAmong(ids: readonly ReplicaId[]): ReplicaId[] {
-    const { helloProtocol } = this.#options;
-    return ids.filter((id) => (helloProtocol.lastHello(id)?.maximumStateVersion ?? Infinity) < this.#target);
+    return ids.filter((id) => this.#isEarlier(this.#options.helloProtocol.lastHello(id)));
   }
 
   #refusal(earlier: readonly ReplicaId[]): EarlierRelease {
-    return new EarlierRelease(earlier, this.#options.state.stateVersion);
+    const { state, helloProtocol } = this.#options;
+    // The remedy depends on the version of the cluster, which a new member has not reached yet.
+    const versions = earlier.map((id) => helloProtocol.lastHello(id)?.stateVersion ?? 0);
+    return new EarlierRelease(earlier, Math.max(state.stateVersion, ...versions));
   }
 }

@@ -83,7 +83,7 @@ export interface Hello extends ClusterIdentity {
   readonly minimumStateVersion: number;
   readonly maximumStateVersion: number;
   readonly stateVersion: number;
-  /** Absent if the sender supports no later version than the active one, or is of a release that does not wait. */
+  /** Absent if the sender supports no later version than the active one, or is of a release before 0.8.0. */
   readonly upgrade?: UpgradeWait | undefined;
   /** The sender's latest checkpoint. */
   readonly checkpoint: Checkpoint | undefined;

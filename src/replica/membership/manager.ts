@@ -95,7 +95,7 @@ export class MembershipManager {
       checkOpen: () => options.phase.checkOpen(),
       isProtected: () => {
         const { auth, source } = state.administration;
-        // The state has no mark of an access file before state version 18, nor in the first moments of a cluster.
+        // The state has no mark of an access file in the first moments of a cluster.
         const hasAccessFile = settings.lacksAccessFile === false;
         return hasAccessFile || needsCredentials(auth) || source?.isRestricted === true;
       },

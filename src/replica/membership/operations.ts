@@ -388,9 +388,7 @@ export class MemberOperations {
     if (result.kind !== 'members-refused') return result;
     const { refusal } = result;
     if (refusal === 'address-in-use' && command.kind === 'announce' && command.mayShareAddress === true)
-      throw membersRefused(
-        `${refusalTexts[refusal]}; remove that member first. A stopped member can share its address only after \`synod finish-upgrade\``,
-      );
+      throw membersRefused(`${refusalTexts[refusal]}; remove that member first`);
     throw (refusal === 'unregistered' ? membersNotReady : membersRefused)(refusalTexts[refusal]);
   }
 }

@@ -1,7 +1,6 @@
 import type { RecordedRefusal, Result, SessionRefusal } from '../../state/operation.js';
 import { LogError, type LogFailure, type RefusalReason } from '../../replicated-log/errors.js';
 import { CallError, type CallErrorDetails } from '../../rpc/call-error.js';
-import { finishUpgradeAdvice } from '../../state/versions.js';
 
 /** Hint for retries after a full queue. */
 const retryAfterMs = 50;
@@ -81,11 +80,12 @@ export const invalidArgument = (
   message: string,
 ): CallError => new CallError({ code: 'INVALID_ARGUMENT', reason, message });
 
-export const notRemembered = (remedy: string = finishUpgradeAdvice): CallError =>
+export const notRemembered = (): CallError =>
   new CallError({
     code: 'UNIMPLEMENTED',
     reason: 'NOT_AVAILABLE',
-    message: `not executed: the state version of the cluster does not record request ids, or their start, so a retry would execute the write again; ${remedy}`,
+    message:
+      'not executed: the state version of the cluster does not record request ids, or their start, so a retry would execute the write again; use a session, or a voting engine',
   });
 
 export const startInFuture = (aheadMs: number): CallError =>

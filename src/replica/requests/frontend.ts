@@ -38,7 +38,6 @@ import { ServerSession } from './server-session.js';
 import type { Frontend, Proposal } from './proposal.js';
 
 /** No upgrade gives request ids to primary-backup. */
-const votingEngineAdvice = 'use a session, or a voting engine';
 
 /** How reads are made linearizable: by a quorum read barrier, or by a log entry. */
 export type ReadPath = 'barrier' | 'log';
@@ -300,13 +299,13 @@ export class KeyValueFrontend implements Frontend {
     const problem = requestIdProblem(requestId);
     if (problem !== undefined) throw invalidArgument('BAD_REQUEST', problem);
     // The backup of primary-backup receives results, from which it could not record the id.
-    if (!this.#options.view().isAvailable) throw notRemembered(votingEngineAdvice);
+    if (!this.#options.view().isAvailable) throw notRemembered();
     return { ...write, requestId };
   }
 
   #admit(startMs: number | undefined): Promise<unknown> | undefined {
     if (startMs === undefined) return undefined;
-    if (this.#options.requestAges === undefined) throw notRemembered(votingEngineAdvice);
+    if (this.#options.requestAges === undefined) throw notRemembered();
     return this.#options.requestAges.admit(startMs);
   }
 

@@ -15,7 +15,7 @@ import type { KeyValueStateMachine } from '../../state/machine.js';
 import { isUndated } from '../../state/sessions/forgotten-starts.js';
 import { timeText } from '../../trail/lines.js';
 import type { MajorityClock } from '../majority-clock.js';
-import { clocksUnknown, notRemembered, startInFuture, tooEarly } from './call-errors.js';
+import { clocksUnknown, startInFuture, tooEarly } from './call-errors.js';
 
 export interface RequestAgesOptions {
   readonly state: Pick<KeyValueStateMachine, 'requests' | 'changed' | 'version'>;
@@ -68,7 +68,6 @@ export class RequestAges {
    */
   admit(startMs: number): Promise<unknown> | undefined {
     const { state, limits, majorityClock } = this.options;
-    if (!state.version.keepsRequests) throw notRemembered();
     const span = majorityClock.now();
     if (span === undefined) throw clocksUnknown();
     const aheadMs = startMs - span.earliestMs;

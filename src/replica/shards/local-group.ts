@@ -29,12 +29,10 @@ import { lastRevision } from '../../state/mvcc/lanes.js';
 import type { Result } from '../../state/operation.js';
 import { usedBytes } from '../../state/quotas/quota.js';
 import { shardCommandProblem } from '../../state/shards/command-check.js';
-import { needsKeptRequests } from '../../state/shards/pieces.js';
 import { backupProblem, lastMoveNumber } from '../../state/shards/holdings.js';
 import { rootGroup } from '../../state/shards/map.js';
 import { PieceReader, type NextPiece } from '../../state/shards/pieces.js';
 import { neededBytesOf, spareBytesOf } from '../../state/shards/room.js';
-import { finishUpgradeAdvice } from '../../state/versions.js';
 import { invalidArgument, logCallError } from '../requests/call-errors.js';
 import type { UpgradePhase } from '../membership/closed-phase.js';
 import { RequestSampler } from './request-sampler.js';
@@ -211,12 +209,9 @@ export class LocalGroup {
 
   /** @throws CallError */
   async apply(command: ShardCommand): Promise<ShardResult> {
-    const { state, log, settings, closing } = this.options;
+    const { log, settings, closing } = this.options;
     const problem = parseField(() => shardCommandProblem(command));
     if (problem !== undefined) throw invalidArgument('BAD_REQUEST', problem);
-    const piece = command.kind?.$case === 'step' ? command.kind.value.piece : undefined;
-    if (!state.version.keepsRequests && piece !== undefined && needsKeptRequests(piece))
-      throw shardsRefused(`the request ids of these keys need a later state version; ${finishUpgradeAdvice}`);
     const expired = new Cancellation();
     const timer = settings.clock.timer(proposalTimeoutMs, () => expired.abort());
     const ended = anySignal(expired, closing);

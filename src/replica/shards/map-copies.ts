@@ -3,7 +3,6 @@ import { bufferOf } from '../../runtime/bytes.js';
 import { initialAdministration } from '../../state/administration.js';
 import { hasProtection } from '../../state/auth/auth.js';
 import { encodeAdministration } from '../../state/codec/administration-wire.js';
-import { hasHeadroom } from '../../state/quotas/headroom.js';
 import { copyStamp } from '../../state/shards/commands.js';
 import { emptyMap, rootGroup } from '../../state/shards/map.js';
 import { differenceOf } from '../../state/shards/map-differences.js';
@@ -14,7 +13,7 @@ interface Confirmed {
   readonly stamp: number;
   readonly map: ShardMap;
   readonly atMs: number;
-  /** The group is not upgraded, and has ignored the quotas, their headroom or the mark of protection. */
+  /** The group runs 0.8.0 at state version 17, and has ignored the mark of protection. */
   readonly isIncomplete: boolean;
 }
 
@@ -100,9 +99,7 @@ export class MapCopies {
     const value = { ...whole, map: differenceOf(basis, map), basis: basis.version };
     let result = await this.applyIn(group, { kind: { $case: 'copy', value } });
     if (result.hasMore) result = await this.applyIn(group, { kind: { $case: 'copy', value: whole } });
-    const isTaken = hasHeadroom(quotas?.entries) ? result.hasQuotaHeadroom : result.hasQuotas;
-    const lacksQuotas = quotas !== undefined && isTaken !== true;
-    const isIncomplete = lacksQuotas || (hasProtection(auth) && result.isProtected !== true);
+    const isIncomplete = hasProtection(auth) && result.isProtected !== true;
     if (this.#isDue(clusterId, stamp))
       this.#confirmed.set(clusterId, { stamp, map, atMs: clock.now(), isIncomplete });
   }

@@ -1,5 +1,5 @@
 /**
- * This release serves no client below state version 17, so it cannot play an earlier release to clients. These writers put their commands
+ * This release serves no client below state version 18, so it cannot play an earlier release to clients. These writers put their commands
  * into its log directly, in place of that release's API. They write until its last replica stops, which leaves open votes and different
  * ends of the log. The class then checks the closed phase: it serves no client, adds nothing to the log but the raise, loses no acknowledged
  * write, and takes no time from a lease.

@@ -14,7 +14,7 @@ import type { VersionedStore } from '../mvcc/store.js';
 import { hashBytes, live, revisionOf, valueBytesOf, type LeaseId, type Version } from '../mvcc/version.js';
 import { noOwner } from '../auth/owner.js';
 import type { RecentRequests, RequestFragment } from '../sessions/recent-requests.js';
-import { hasStart, idIn, startIn } from '../sessions/request-name.js';
+import { idIn, startIn } from '../sessions/request-name.js';
 import { resultText } from '../sessions/session-entry.js';
 import { decodeChunk, encodeChunk } from '../snapshot/wire.js';
 import { holdingOf, isLeaving } from './holdings.js';
@@ -184,13 +184,6 @@ export function requestsIn({ requests }: Piece): readonly RequestFragment[] {
   if (chunk.kind !== 'requests') throw new Error(`a piece has ${chunk.kind} in place of requests`);
   return chunk.requests;
 }
-
-/** Whether only a group with `keepsRequests` can store the piece. */
-export const needsKeptRequests = (piece: Piece): boolean =>
-  requestsIn(piece).some(
-    ({ id, reply: { result } }) =>
-      hasStart(id) || (result.kind === 'refused' && result.refusal === 'response-lost'),
-  );
 
 export const pieceBytes = ({ versions }: Piece): number =>
   versions.reduce((sum, { key, value }) => sum + key.length + value.length, 0);

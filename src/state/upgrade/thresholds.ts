@@ -6,7 +6,7 @@
  */
 
 /** A replica of a voting engine is closed to clients below this version, so only state/ needs the flags up to it. */
-export const oldestServedVersion = 17;
+export const oldestServedVersion = 18;
 
 /** By state version, from 1 on. The last entry also holds for all later versions. */
 const snapshotFormats = [1, 1, 1, 2, 3, 4, 5];

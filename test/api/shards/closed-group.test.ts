@@ -6,9 +6,9 @@ import { mapOf } from '../../../src/state/shards/map-versions.js';
 import { seed } from '../../support/run-settings.js';
 import { SimulatedGroups } from '../../support/simulated-groups.js';
 
-describe(`A group with shards below state version 17 (seed ${seed})`, () => {
+describe(`A group with shards below state version 18 (seed ${seed})`, () => {
   it('refuses other groups, and leaves its duties until the version is raised', async () => {
-    const groups = new SimulatedGroups('omnipaxos', seed, 16);
+    const groups = new SimulatedGroups('omnipaxos', seed, 17);
     const { root, control } = groups;
     await groups.start(root);
     // The map lacks the client addresses, so the leader has the duty to announce them.
@@ -31,7 +31,7 @@ describe(`A group with shards below state version 17 (seed ${seed})`, () => {
     });
     const error = await control.run(ended);
     expect(error).to.have.property('reason', 'NOT_PROPOSED');
-    expect(error?.message).to.include('closed for the upgrade from state version 16');
+    expect(error?.message).to.include('closed for the upgrade from state version 17');
 
     control.boot(2, 3);
     await control.until(() => announced()?.length === 3);

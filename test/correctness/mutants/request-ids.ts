@@ -42,13 +42,6 @@ export const requestIdMutants: readonly Mutant[] = [
     'this.#state.requests.kept.addForgotten([undatedLoss]);',
     '',
   ),
-  directed('start-sent-to-earlier-version', ages, '!state.version.keepsRequests', 'false'),
-  directed(
-    'start-moved-to-earlier-version',
-    'replica/shards/local-group',
-    'needsKeptRequests(piece))',
-    'false)',
-  ),
   breaking(minute, 'sim/late-attempts')(
     'young-id-forgotten',
     ages,

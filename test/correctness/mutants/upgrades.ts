@@ -22,14 +22,14 @@ const directed = (name: string, rule: string, ...edits: Edit[]): Mutant => ({
 
 /** Mutants of upgrades, of the snapshots that follow them, and of the limits in the state. */
 export const upgradeMutants: readonly Mutant[] = [
-  ofClosedPhase('served-while-closed', 'a replica below version 17 serves no client', {
+  ofClosedPhase('served-while-closed', 'a replica below version 18 serves no client', {
     file: 'api/call/closed.js',
     find: 'phase.checkOpen();',
     replace: '',
   }),
   ofClosedPhase(
     'duties-while-closed',
-    'a replica below version 17 proposes only the raise',
+    'a replica below version 18 proposes only the raise',
     {
       file: 'replica/life-cycle.js',
       find: 'phase.whenOpen(() => this.#startDuties());',
@@ -39,13 +39,13 @@ export const upgradeMutants: readonly Mutant[] = [
   ),
   directed(
     'lease-clock-runs-while-closed',
-    'the lease clock stands still below version 17',
+    'the lease clock stands still below version 18',
     {
       file: 'replica/life-cycle.js',
       find: 'phase.run().catch(run.fail);',
       // The earlier release of the simulator stays as it is.
       replace:
-        'phase.run().catch(run.fail); if (this.parts.settings.overrides.maximumStateVersion >= 17) this.parts.leaseExpiry.start();',
+        'phase.run().catch(run.fail); if (this.parts.settings.overrides.maximumStateVersion >= 18) this.parts.leaseExpiry.start();',
     },
     {
       file: 'replica/wiring.js',
@@ -69,14 +69,14 @@ export const upgradeMutants: readonly Mutant[] = [
     }),
     detectedBy: 'api/shards/closed-group',
   },
-  directed('closed-by-dead-member', 'a majority suffices for the raise to 17', {
+  directed('closed-by-dead-member', 'a majority suffices for the raise to 18', {
     file: phase,
     find: 'includesMajority(epoch, inContact)',
     replace: 'epoch.voters.every((id) => inContact.includes(id))',
   }),
   directed(
     'raised-beside-earlier-release',
-    'a member in contact that cannot apply version 17 delays the raise',
+    'a member in contact that runs an earlier release delays the raise',
     {
       file: phase,
       find: 'if (earlier.length > 0) return `start',
@@ -109,10 +109,24 @@ export const upgradeMutants: readonly Mutant[] = [
   }),
   directed('earlier-release-readmitted', 'a raised cluster refuses a member that cannot apply the raise', {
     file: phase,
-    find: "if (!this.#isRaised) return { kind: 'only-hellos' };",
+    find: "if (!this.#isRaised && !hasRaised(hello)) return { kind: 'only-hellos' };",
     replace: "return { kind: 'only-hellos' };",
   }),
-  directed('held-below-served-version', 'a hold applies only from version 17 on', {
+  directed('votes-beside-serving-release', 'a release that serves below version 18 is an earlier one', {
+    file: phase,
+    find: 'Math.min(oldestServedVersion + 1, maximumStateVersion)',
+    replace: 'this.#target',
+  }),
+  directed(
+    'holding-member-refused',
+    'a raised cluster admits a member that holds the version and has missed the raise',
+    {
+      file: phase,
+      find: 'softwareVersionOf(hello) >= this.#target',
+      replace: 'hello.maximumStateVersion >= this.#target',
+    },
+  ),
+  directed('held-below-served-version', 'a hold applies only from version 18 on', {
     file: 'replica/membership/own-hello.js',
     find: 'Math.max(state.stateVersion, oldestServedVersion)',
     replace: 'state.stateVersion',

@@ -59,7 +59,7 @@ describe('A replica with a data directory of state version 1', () => {
 
       await start(2);
       await clerk.put('key', 'value');
-      expect(first.status().stateVersion).to.equal(17);
+      expect(first.status().stateVersion).to.equal(18);
       for (const path of ['/', '/metrics']) expect((await page(path)).status).to.equal(200);
       await until(
         'the backups begin',

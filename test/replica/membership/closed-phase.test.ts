@@ -9,7 +9,7 @@ import { rejection } from '../../support/rejection.js';
 import { seed } from '../../support/run-settings.js';
 import { SimulatedCluster } from '../../support/simulated-cluster.js';
 
-const release070: Installation = { maximumStateVersion: 17, holdStateVersion: false };
+const release080: Installation = { maximumStateVersion: 18, holdStateVersion: false };
 
 for (const engine of ['omnipaxos', 'paxos'] as const)
   describe(`The closed phase of ${engine} (seed ${seed})`, () => {
@@ -50,15 +50,15 @@ for (const engine of ['omnipaxos', 'paxos'] as const)
       };
     }
 
-    for (const version of [1, 5, 16])
-      it(`takes state version ${version} to 17 without a dead member, which catches up later`, async () => {
+    for (const version of [1, 5, 17])
+      it(`takes state version ${version} to 18 without a dead member, which catches up later`, async () => {
         const { cluster, stop, start, untilServing, expectService } = await underLoad(version);
         stop(1, 2, 3);
         start(latestRelease, 1, 2);
         await untilServing(1, 2);
         await expectService();
         await cluster.pass(5000);
-        expect(cluster.replica(1).status().stateVersion).to.equal(17);
+        expect(cluster.replica(1).status().stateVersion).to.equal(18);
         start(latestRelease, 3);
         await cluster.until(
           () => cluster.isConverged && cluster.replica(3).status().stateVersion === stateVersions.maximum,
@@ -73,13 +73,22 @@ for (const engine of ['omnipaxos', 'paxos'] as const)
       await expectService();
     });
 
-    it('is not held by --hold-state-version, which keeps 17', async () => {
+    it('is not held by --hold-state-version, which keeps 18', async () => {
       const { cluster, stop, start, untilServing } = await underLoad();
       stop(1, 2, 3);
       start({ ...latestRelease, holdStateVersion: true }, 1, 2, 3);
       await untilServing(1, 2, 3);
       await cluster.pass(5000);
-      expect(cluster.ids.map((id) => cluster.replica(id).status().stateVersion)).to.deep.equal([17, 17, 17]);
+      expect(cluster.ids.map((id) => cluster.replica(id).status().stateVersion)).to.deep.equal([18, 18, 18]);
+    });
+
+    it('announces 18 with --hold-state-version while it is behind, because 0.8.0 refuses a lower maximum', async () => {
+      const { cluster, stop, start } = await underLoad(9, 5);
+      stop(1, 2, 3, 4, 5);
+      start({ ...latestRelease, holdStateVersion: true }, 1, 2);
+      await cluster.pass(3000);
+      const hello = cluster.replica(1).helloProtocol.lastHello(replicaId(2));
+      expect(hello).to.include({ stateVersion: 9, maximumStateVersion: 18 });
     });
 
     it('refuses clients and new members without a majority, and says what it waits for', async () => {
@@ -160,7 +169,7 @@ for (const engine of ['omnipaxos', 'paxos'] as const)
       await cluster.until(() => running(3) !== undefined);
       await cluster.until(() => running(3) === undefined, 5000);
       expect(cluster.replica(1).registry.peer(replicaId(3)).refusal).to.include(
-        'replica 3 cannot apply state version 17',
+        'replica 3 cannot apply state version 18',
       );
       await expectService();
       expect(exits()).to.equal(0);
@@ -182,12 +191,40 @@ for (const engine of ['omnipaxos', 'paxos'] as const)
       expect(exits()).to.equal(0);
     });
 
-    it('admits release 0.7.0 as a peer', async () => {
-      const { stop, start, untilServing, exits } = await underLoad(16);
+    for (const holdStateVersion of [false, true]) {
+      const earlier = { ...release080, holdStateVersion };
+      const name = holdStateVersion ? '0.8.0 with --hold-state-version' : '0.8.0';
+
+      it(`makes a replica exit beside ${name} at state version 17, although that could apply the raise`, async () => {
+        const { cluster, running, stop, start, exits } = await underLoad(17);
+        stop(1, 2, 3);
+        start(earlier, 2);
+        await cluster.pass(2000);
+        start(latestRelease, 1);
+        await cluster.until(() => exits() === 1 && running(1) === undefined, 5000);
+        expect(cluster.replica(2).status().stateVersion).to.equal(17);
+      });
+
+      it(`admits ${name} once the version is raised, although that has missed the raise`, async () => {
+        const { stop, start, untilServing, exits, expectService } = await underLoad(17);
+        stop(1, 2, 3);
+        start(latestRelease, 1, 2);
+        await untilServing(1, 2);
+        start(earlier, 3);
+        await untilServing(3);
+        stop(1);
+        await expectService();
+        expect(exits()).to.equal(0);
+      });
+    }
+
+    it('lets a replica that has missed the raise catch up with members of 0.8.0', async () => {
+      const { stop, start, untilServing, exits } = await underLoad(17);
       stop(1, 2, 3);
-      start(release070, 1);
-      start(latestRelease, 2);
-      await untilServing(1, 2);
+      start(release080, 2, 3);
+      await untilServing(2, 3);
+      start(latestRelease, 1);
+      await untilServing(1);
       expect(exits()).to.equal(0);
     });
 

@@ -5,7 +5,7 @@ import { rejection } from '../../support/rejection.js';
 import { SimulatedCluster } from '../../support/simulated-cluster.js';
 
 describe('the state version', () => {
-  const earlierStateVersion = 17;
+  const earlierStateVersion = 18;
   for (const engine of ['paxos', 'omnipaxos'] as const) {
     it(`of ${engine} is raised when the last replica is upgraded, and sessions remain valid`, async () => {
       const cluster = await SimulatedCluster.start({ engine, earlierStateVersion });
@@ -52,7 +52,7 @@ describe('the state version', () => {
       for (const installation of [holding, older, holding])
         for (const id of cluster.ids) await restart(id, installation);
       for (const id of [1, 2]) await restart(id, latestRelease);
-      expect(versions()).to.deep.equal([17, 17, 17]);
+      expect(versions()).to.deep.equal([18, 18, 18]);
 
       await restart(3, latestRelease);
       expect(versions()).to.deep.equal(Array(3).fill(stateVersions.maximum));
@@ -89,7 +89,7 @@ describe('the state version', () => {
     const { message } = await rejection(cluster.pass(3000), Error);
     expect(message).to.include('replica-1 stopped: ForeignCluster: replicas 2 and 3 rejected replica 1');
     expect(message).to.include(
-      `begins with state version 17; this replica's begins with ${stateVersions.maximum}`,
+      `begins with state version 18; this replica's begins with ${stateVersions.maximum}`,
     );
     expect([2, 3].map((id) => cluster.replica(id).serving)).to.deep.equal([false, false]);
   });

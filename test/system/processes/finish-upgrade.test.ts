@@ -27,7 +27,7 @@ interface Status {
   readonly summary: Summary;
 }
 
-describe('a cluster that was upgraded from state version 17', () => {
+describe('a cluster that was upgraded from state version 18', () => {
   let directory: TemporaryDirectory;
   let addresses: [string, string, string];
   let spare: string;
@@ -49,7 +49,7 @@ describe('a cluster that was upgraded from state version 17', () => {
       random: realRandom,
       expected: { ...identity, replica: replicaId(id), clusterId },
       newClusterId: clusterId,
-      initialStateVersion: 17,
+      initialStateVersion: 18,
       fatal: () => undefined,
     });
     await log.close();
@@ -116,10 +116,9 @@ describe('a cluster that was upgraded from state version 17', () => {
     const waiting = await untilStatus(first, isWaiting);
     expect(waiting.replicas[0]?.stateVersionRisesInMs).to.be.closeTo(24 * 3_600_000, 2 * hangLimitMs);
     expect(waiting.summary.upgrade).to.match(
-      /rises to 19 in about 24 hours.*synod finish-upgrade.*access file/,
+      /rises to 19 in about 24 hours.*synod finish-upgrade.*oldest history/,
     );
     expect((await synod(first, 'status')).stdout).to.include('finish-upgrade');
-    expect((await synod(first, 'unprotect')).stderr).to.include('synod finish-upgrade');
     const denied = await runClient([
       'finish-upgrade',
       '--endpoints',
@@ -134,15 +133,13 @@ describe('a cluster that was upgraded from state version 17', () => {
     const refused = await synod(first, 'finish-upgrade');
     expect(refused.exitCode).to.equal(3);
     expect(refused.stderr).to.include('no response from replica 3');
-    const reservation = await synod(first, 'member', 'reserve', peerAddressOf(third));
-    expect(reservation.stderr).to.include('synod finish-upgrade');
 
     start(3, ...access, '--hold-state-version');
     const held = await untilStatus(first, ({ summary }) => summary.upgrade.includes('--hold-state-version'));
-    expect(versionsOf(held)).to.deep.equal([17, 17, 17]);
+    expect(versionsOf(held)).to.deep.equal([18, 18, 18]);
     expect(await synod(first, 'finish-upgrade')).to.include({
       exitCode: 0,
-      stdout: 'raised the state version from 17 to 19\n',
+      stdout: 'raised the state version from 18 to 19\n',
     });
     const finished = await untilStatus(first);
     expect([versionsOf(finished), finished.summary.upgrade]).to.deep.equal([[19, 19, 19], '']);
@@ -163,14 +160,14 @@ describe('a cluster that was upgraded from state version 17', () => {
     const refused = await synod(root, 'finish-upgrade');
     expect(refused.exitCode).to.equal(3);
     expect(refused.stderr).to.match(/group 1: .*no response from replica 3/);
-    expect(versionsOf(await untilStatus(spare))).to.deep.equal([17]);
+    expect(versionsOf(await untilStatus(spare))).to.deep.equal([18]);
 
     startRoot(3);
     await untilStatus(root, isWaiting);
     expect(await synod(spare, 'finish-upgrade')).to.include({
       exitCode: 0,
       stdout:
-        'group 1: raised the state version from 17 to 19\ngroup 2: raised the state version from 17 to 19\n',
+        'group 1: raised the state version from 18 to 19\ngroup 2: raised the state version from 18 to 19\n',
     });
   });
 
@@ -184,7 +181,7 @@ describe('a cluster that was upgraded from state version 17', () => {
       ...['--listen-client-urls', `http://${address}`, '--advertise-client-urls', `http://${address}`],
     ]);
     await untilStatus(address, isWaiting);
-    expect((await synod(address, 'finish-upgrade')).stdout).to.include('from 17 to 19');
+    expect((await synod(address, 'finish-upgrade')).stdout).to.include('from 18 to 19');
   });
 
   it('does not wait during an import from etcd', async () => {

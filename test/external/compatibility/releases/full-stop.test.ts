@@ -5,18 +5,19 @@ import { MixedCluster } from '../cluster.js';
 import { expectContents, numberedEntries, putAll, revokeLease, type Contents } from '../contents.js';
 import { votingEngines } from '../fixture.js';
 import { runOn, withClerk } from '../life.js';
-import { canRollFrom, releases } from '../releases.js';
-import { current, type Software } from '../software.js';
+import { canRollFrom, lastRelease, releases } from '../releases.js';
+import { builtSoftware, current, type Software } from '../software.js';
 import { stoppedLog } from '../stopped-log.js';
 import { whileCounting } from './counters.js';
 
 /** Starts the current release on one member among those of an earlier release, twice as a supervisor might. */
-async function expectRefusedStarts(cluster: MixedCluster, id: number): Promise<void> {
+async function expectRefusedStarts(cluster: MixedCluster, id: number, stateVersion: number): Promise<void> {
   const { end, openVotes } = await stoppedLog(cluster.dataOf(id));
   for (let start = 0; start < 2; start += 1) {
     const { exit, stderr } = await cluster.startUntilExit(current, id);
     expect(exit, stderr).to.equal(78);
-    expect(stderr).to.include('Stop all members of all groups');
+    expect(stderr).to.include('stop all members of all groups');
+    expect(stderr.includes('`synod finish-upgrade`'), stderr).to.equal(stateVersion === 17);
   }
   expect(await stoppedLog(cluster.dataOf(id)), 'the log').to.deep.include({ end, openVotes });
 }
@@ -43,7 +44,7 @@ describe('a release from which an upgrade cannot roll', () => {
           const old = await runOn(cluster, release, contents);
           await whileCounting(cluster.endpoints, old, contents, async (untilAllAdvance) => {
             await cluster.stop('SIGTERM', [3]);
-            await expectRefusedStarts(cluster, 3);
+            await expectRefusedStarts(cluster, 3, release.stateVersion);
             await untilAllAdvance();
             await cluster.start(old, [3]);
             // From here on, every write needs the vote of member 3.
@@ -68,4 +69,41 @@ describe('a release from which an upgrade cannot roll', () => {
           await directory.remove();
         }
       });
+});
+
+describe(`a cluster of ${lastRelease.name} at state version 17`, () => {
+  const founder = releases.find(({ stateVersion }) => stateVersion === 17)!;
+  for (const [engine, flags] of [
+    ['omnipaxos', []],
+    ['paxos', ['--hold-state-version']],
+  ] as const)
+    it(`survives the attempt, and rolls after finish-upgrade: ${[engine, ...flags].join(' ')}`, async () => {
+      const directory = await temporaryDirectory();
+      const cluster = await MixedCluster.at(directory.path, engine, []);
+      const contents: Contents = { values: {} };
+      try {
+        await runOn(cluster, founder, contents);
+        await cluster.stop('SIGTERM');
+        for (const id of cluster.ids) cluster.ownFlags.set(id, flags);
+        const old = await builtSoftware(lastRelease);
+        await cluster.start(old);
+        await whileCounting(cluster.endpoints, old, contents, async (untilAllAdvance) => {
+          await cluster.stop('SIGTERM', [3]);
+          await expectRefusedStarts(cluster, 3, 17);
+          await cluster.start(old, [3]);
+          expect(await cluster.stateVersion()).to.equal(17);
+          await old.run('finish-upgrade', '--timeout', '2m', '--endpoints', cluster.endpoints.join());
+          for (const id of cluster.ids) {
+            await cluster.stop('SIGTERM', [id]);
+            await cluster.start(current, [id]);
+            await untilAllAdvance();
+          }
+        });
+        expect(await cluster.stateVersion()).to.equal(oldestServedVersion);
+        await expectContents(cluster, current, contents);
+      } finally {
+        await cluster.stop('SIGKILL');
+        await directory.remove();
+      }
+    });
 });
