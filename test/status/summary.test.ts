@@ -364,17 +364,17 @@ describe('the summary of a cluster', () => {
   });
 
   describe('during an upgrade', () => {
-    const old = { version: '0.7.0', maxStateVersion: 17, stateVersion: 17 };
-    const upgraded = { version: '0.8.0', maxStateVersion: 18, stateVersion: 17 };
+    const old = { version: '0.8.0', maxStateVersion: 18, stateVersion: 18 };
+    const upgraded = { version: '0.9.0', maxStateVersion: 19, stateVersion: 18 };
     const holding = { ...upgraded, holdsStateVersion: true };
 
     it('names the releases, and what the older one holds back', () => {
       const { severity, detail, upgrade } = summarize(cluster({ all: upgraded, each: { 3: old } }));
       expect([severity, detail]).to.deep.equal(['ok', '']);
       expect(upgrade)
-        .to.include('The releases differ: 0.8.0 on replicas 1 and 2, 0.7.0 on replica 3.')
-        .and.include('It rises a day after all members run a release that supports 18,')
-        .and.include('access file');
+        .to.include('The releases differ: 0.9.0 on replicas 1 and 2, 0.8.0 on replica 3.')
+        .and.include('It rises a day after all members run a release that supports 19,')
+        .and.include('oldest history');
     });
 
     it('names the commits of builds with one version', () => {
@@ -388,8 +388,8 @@ describe('the summary of a cluster', () => {
       expect(detail).to.include('Replica 3 has not responded');
       expect(upgrade)
         .to.match(/`--hold-state-version` on replica 2 keeps it until you run `synod finish-upgrade`/)
-        .and.include('access file')
-        .and.not.include('audit trail');
+        .and.include('oldest history')
+        .and.not.include('access file');
     });
 
     it('says when the state version rises, what waits for it, and how to raise it now, without a warning', () => {
@@ -410,12 +410,12 @@ describe('the summary of a cluster', () => {
 
     it('names the release that can still run, because an earlier one may have been the previous', () => {
       expect(summarize(cluster({ all: upgraded })).upgrade).to.match(
-        /^State version 17 is active, so these replicas can still run release 0\.7\.0, but no earlier one\. /,
+        /^State version 18 is active, so these replicas can still run release 0\.8\.0, but no earlier one\. /,
       );
     });
 
     it('says nothing if the flag holds nothing back', () => {
-      const { detail, upgrade } = summarize(cluster({ all: { ...holding, stateVersion: 18 } }));
+      const { detail, upgrade } = summarize(cluster({ all: { ...holding, stateVersion: 19 } }));
       expect([detail, upgrade]).to.deep.equal(['No action is needed.', '']);
     });
 
@@ -424,7 +424,7 @@ describe('the summary of a cluster', () => {
         { ...server(1), ...old },
         { ...server(2), ...upgraded },
       ]);
-      expect(upgrade).to.equal('The releases differ: 0.7.0 on 127.0.0.1:7101, 0.8.0 on 127.0.0.1:7102.');
+      expect(upgrade).to.equal('The releases differ: 0.8.0 on 127.0.0.1:7101, 0.9.0 on 127.0.0.1:7102.');
     });
   });
 
