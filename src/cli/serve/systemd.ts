@@ -9,7 +9,8 @@ import type { Clock, Timer } from '../../runtime/clock.js';
 import { errorMessage } from '../../runtime/errors.js';
 import type { Logger } from '../../runtime/logger.js';
 import { printable } from '../../runtime/printable.js';
-import type { SeatedReplica, Waiting } from '../../server/seats/start.js';
+import type { Waiting } from '../../replica/membership/seat-start.js';
+import type { SeatedReplica } from '../../server/seats/start.js';
 import type { VotingReplica } from '../../server/start-replica.js';
 
 export interface Readiness {

@@ -7,7 +7,7 @@
  * it with an empty directory (R34). A restore takes the same path, so only the founder needs the backup.
  * restoring-seat.ts chooses that founder.
  *
- * This file only decides. `server/seats/` asks the peers, and acts.
+ * This file only decides. seat-start.ts and seat-keeper.ts ask the peers, and act.
  */
 import type { ReplicaId } from '../../replicated-log/ids.js';
 import {
@@ -23,6 +23,18 @@ import { chooseRestorer, type RestoreOffer } from './restoring-seat.js';
 
 /** With fewer, the loss of one directory would stop the cluster. */
 export const leastSeats = 3;
+
+export interface Roster {
+  /** The addresses that are in use. */
+  readonly seats: readonly string[];
+  /** The other addresses of `--peers`. The members there are removed. */
+  readonly vacated: readonly string[];
+  /** Whether all pods are meant to stop. Never rejects. */
+  readonly isEnding: () => Promise<boolean>;
+}
+
+/** @throws Error if the roster cannot be read now */
+export type ReadRoster = () => Promise<Roster>;
 
 /** How a cluster is to begin. All seats must agree on it, because their settings can change one after the other. */
 export interface FoundingPlan {

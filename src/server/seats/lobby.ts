@@ -1,4 +1,5 @@
 import { textPage } from '../../grpc-server/plain-response.js';
+import type { SeatLobby } from '../../replica/membership/seat-start.js';
 import type { SeatReport } from '../../replica/membership/seats.js';
 import { Server } from '../../rpc/server.js';
 import type { ListenerTls } from '../../tls/listener.js';
@@ -17,8 +18,7 @@ export interface LobbyAddresses {
 }
 
 /** Answers peers and probes in place of a replica, while the data directory is empty or is being restored. */
-export class Lobby {
-  /** What the process waits for. */
+export class Lobby implements SeatLobby {
   reason = 'asking the other members';
   readonly #peers = new Server();
   readonly #probes = new Server();

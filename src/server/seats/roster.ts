@@ -2,19 +2,8 @@
 // pod, and a mounted file only some time after the pods that it concerns were asked to stop.
 
 import { z } from 'zod';
-import { leastSeats } from '../../replica/membership/seats.js';
+import { leastSeats, type ReadRoster } from '../../replica/membership/seats.js';
 import { KubernetesError, type KubernetesApi } from '../kubernetes.js';
-
-export interface Roster {
-  readonly seats: readonly string[];
-  /** The other addresses of `--peers`. The members there are removed. */
-  readonly vacated: readonly string[];
-  /** Whether all pods are meant to stop. Never rejects. */
-  readonly isEnding: () => Promise<boolean>;
-}
-
-/** @throws Error if the roster cannot be read now */
-export type ReadRoster = () => Promise<Roster>;
 
 /** `replicas` does not determine the members, so that `kubectl scale` never removes one. */
 export const membersAnnotation = 'synod/members';

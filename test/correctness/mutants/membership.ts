@@ -311,7 +311,9 @@ export const membershipMutants: readonly Mutant[] = [
     name: 'stop-not-announced',
     rule: 'seats: of two replicas that stop at once, at least one sees the other leave',
     engine: 'omnipaxos',
-    detectedBy: 'server/seat-keeper',
-    edits: [{ file: 'server/seats/keeper.js', find: 'if (!awaitsRemoval)', replace: 'if (false)' }],
+    detectedBy: 'replica/membership/seat-keeper',
+    edits: [
+      { file: 'replica/membership/seat-keeper.js', find: 'if (!awaitsRemoval)', replace: 'if (false)' },
+    ],
   },
 ];

@@ -1,11 +1,12 @@
 import { expect } from 'chai';
-import type { SeatReport } from '../../src/replica/membership/seats.js';
-import { latestEpoch } from '../../src/replicated-log/membership.js';
-import { silentLogger } from '../../src/runtime/logger.js';
-import { seededRandom } from '../../src/runtime/random.js';
-import { KubernetesError } from '../../src/server/kubernetes.js';
-import { SeatKeeper } from '../../src/server/seats/keeper.js';
-import { SimulatedCluster } from '../support/simulated-cluster.js';
+import { SeatKeeper } from '../../../src/replica/membership/seat-keeper.js';
+import type { SeatReport } from '../../../src/replica/membership/seats.js';
+import { latestEpoch } from '../../../src/replicated-log/membership.js';
+import { silentLogger } from '../../../src/runtime/logger.js';
+import { seededRandom } from '../../../src/runtime/random.js';
+import { KubernetesError } from '../../../src/server/kubernetes.js';
+import { suggestsUninstall } from '../../../src/server/seats/roster.js';
+import { SimulatedCluster } from '../../support/simulated-cluster.js';
 
 /** A keeper for each simulated replica. Their calls to each other and to Kubernetes take random times. */
 class Keepers {
@@ -47,6 +48,7 @@ class Keepers {
           address: addresses[id - 1]!,
           replica,
           readRoster,
+          suggestsUninstall,
           survey,
           clock,
           logger: silentLogger,

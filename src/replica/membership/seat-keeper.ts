@@ -1,4 +1,11 @@
-import type { VoterChange } from '../../replica/membership/operations.js';
+import { latestEpoch, type Membership } from '../../replicated-log/membership.js';
+import type { PeerRegistry } from '../../replicated-log/peer-registry.js';
+import { anySignal } from '../../runtime/abort.js';
+import { Cancellation, type CancelSignal } from '../../runtime/cancellation.js';
+import type { Clock } from '../../runtime/clock.js';
+import { errorMessage } from '../../runtime/errors.js';
+import type { Logger } from '../../runtime/logger.js';
+import type { MemberOperations, VoterChange } from './operations.js';
 import {
   areAllStopping,
   dueChanges,
@@ -7,18 +14,11 @@ import {
   isForming,
   isSeated,
   keepsMajority,
+  type ReadRoster,
   type SeatView,
   type Survey,
   type TakenSeat,
-} from '../../replica/membership/seats.js';
-import type { Replica } from '../../replica/replica.js';
-import { latestEpoch } from '../../replicated-log/membership.js';
-import { anySignal } from '../../runtime/abort.js';
-import { Cancellation, type CancelSignal } from '../../runtime/cancellation.js';
-import type { Clock } from '../../runtime/clock.js';
-import { errorMessage } from '../../runtime/errors.js';
-import type { Logger } from '../../runtime/logger.js';
-import { suggestsUninstall, type ReadRoster } from './roster.js';
+} from './seats.js';
 
 const intervalMs = 1000;
 /** Without a learner, only the roster can make a change due. Each reading is a request to Kubernetes. */
@@ -30,10 +30,19 @@ const outageMs = 30_000;
 /** A request to stop that no stop follows is forgotten after this time. */
 const stopRequestMs = 60_000;
 
+export interface KeptReplica {
+  readonly membership: Membership;
+  readonly memberOperations: MemberOperations;
+  readonly registry: PeerRegistry;
+  readonly serving: boolean;
+}
+
 export interface SeatKeeperOptions {
   readonly address: string;
-  readonly replica: Pick<Replica, 'membership' | 'memberOperations' | 'registry' | 'serving'>;
+  readonly replica: KeptReplica;
   readonly readRoster: ReadRoster;
+  /** Whether a failure of `readRoster` can mean that all seats are being deleted. */
+  readonly suggestsUninstall: (error: unknown) => boolean;
   /** Asks the other seats. */
   readonly survey: () => Promise<Survey>;
   readonly clock: Clock;
@@ -58,6 +67,11 @@ export class SeatKeeper {
   get isSeated(): boolean {
     const { membership, registry } = this.#options.replica;
     return isSeated(membership, registry.me);
+  }
+
+  /** A cluster that still forms would acknowledge a write with only one copy (R34). */
+  get admitsClients(): boolean {
+    return !isForming(this.#options.replica.membership);
   }
 
   report(): TakenSeat {
@@ -166,7 +180,7 @@ export class SeatKeeper {
   }
 
   async #stopObstacle(): Promise<string> {
-    const { address, replica, readRoster, survey, clock } = this.#options;
+    const { address, replica, readRoster, suggestsUninstall, survey, clock } = this.#options;
     const { registry } = replica;
     if (isDispensable(replica.membership, registry.me) || !registry.hasActiveMajority(outageMs)) return '';
     const { vacated, isEnding } = await readRoster().catch((error: unknown) => ({
