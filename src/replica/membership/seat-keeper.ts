@@ -14,6 +14,7 @@ import {
   isForming,
   isSeated,
   keepsMajority,
+  silentRivals,
   type ReadRoster,
   type SeatView,
   type Survey,
@@ -108,14 +109,16 @@ export class SeatKeeper {
 
   /** Returns why no due change was accepted, or why a new cluster stays closed; otherwise empty. @throws Error if the roster cannot be read */
   async #proposeChange(closing: CancelSignal): Promise<string> {
-    const { replica, readRoster, logger } = this.#options;
+    const { replica, readRoster, survey, logger } = this.#options;
     const { membership } = replica;
+    const reports = new Map(silentRivals(this.#view()).length > 0 ? await survey() : []);
+    reports.set(this.address, this.report());
     const { seats, vacated } = await readRoster();
     // A member that has joined since may have read a later roster.
     if (replica.membership !== membership) return '';
     const view = this.#view();
     let problem = formingObstacle(view, seats);
-    for (const change of dueChanges(view, seats, vacated)) {
+    for (const change of dueChanges(view, seats, vacated, reports)) {
       if (replica.membership !== membership) return '';
       try {
         await this.#begin(change, closing);

@@ -165,15 +165,42 @@ export interface SeatView {
   readonly promotable: readonly ReplicaId[];
 }
 
+/** Of the silent learners at a seat that does not answer, so many stay. A cluster has room for only so many replicas. */
+const keptLearners = 3;
+
+/** Those that share their address with another member. A start that fails after its registration leaves one. */
+export function silentRivals({ membership, members, active }: SeatView): Member[] {
+  const { voters } = latestEpoch(membership);
+  const isShared = (member: Member): boolean =>
+    members.some((other) => other !== member && other.address === member.address);
+  return members.filter(
+    (member) => isShared(member) && !voters.includes(member.id) && !active.includes(member.id),
+  );
+}
+
+/**
+ * Only the seat itself knows which replica runs there, and one that is removed by mistake may stay out for good. Contact proves
+ * nothing, because a replica counts as active for a moment after its successor has registered. Neither does the order of the ids,
+ * because the registration of a failed start can be decided after that of the next one.
+ */
+function abandonedLearners(view: SeatView, seat: string, report: SeatReport | undefined): ReplicaId[] {
+  const learners = silentRivals(view).filter(({ address }) => address === seat);
+  const ids = learners.map(({ id }) => id);
+  const occupant = report?.kind === 'empty' ? undefined : report?.replica;
+  return occupant === undefined ? ids.slice(0, -keptLearners) : ids.filter((id) => id !== occupant);
+}
+
 /**
  * The changes that bring the members closer to one voter on each seat. Each must still pass the checks of R18. Members at other
  * addresses are never touched, and no voter is removed merely because it is silent.
  * @param vacated the seats that are out of use
+ * @param survey answers that were given after all members of the view had registered
  */
 export function dueChanges(
   view: SeatView,
   seats: readonly string[],
   vacated: readonly string[],
+  survey: Survey,
 ): VoterChange[] {
   const { membership, members, active, promotable } = view;
   if (!isSettled(membership)) return [];
@@ -186,11 +213,7 @@ export function dueChanges(
     if (newest === undefined || voters.includes(newest) || !promotable.includes(newest)) return [];
     return former.some((id) => active.includes(id)) ? [] : [{ add: [newest], remove: former }];
   });
-  // A start that fails after its registration leaves a learner, and a cluster has room for only so many.
-  const abandoned = seats.map(at).flatMap((ids) => {
-    const holder = ids.find((id) => active.includes(id)) ?? ids.at(-1);
-    return ids.filter((id) => id !== holder && !voters.includes(id) && !active.includes(id));
-  });
+  const abandoned = seats.flatMap((seat) => abandonedLearners(view, seat, survey.get(seat)));
   const removals = [abandoned, vacated.flatMap(at)]
     .filter((remove) => remove.length > 0)
     .map((remove) => ({ add: [], remove }));

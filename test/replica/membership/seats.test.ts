@@ -188,14 +188,22 @@ describe('the seat that restores', () => {
 
 describe('the changes that the seats make due', () => {
   /** @param addresses a letter for each member, whose ids begin with 1 */
-  function changesOf(membership: Membership, addresses: string, active: number[], behind: number[] = []) {
+  function changesOf(
+    membership: Membership,
+    addresses: string,
+    active: number[],
+    behind: number[] = [],
+    c?: SeatReport,
+  ) {
     const view = {
       membership,
       members: Array.from(addresses, (address, index) => ({ id: replicaId(index + 1), address })),
       active: active.map(replicaId),
       promotable: active.filter((id) => !behind.includes(id)).map(replicaId),
     };
-    return dueChanges(view, three, ['d', 'e']).map(({ add, remove }) => `+${add.join()} -${remove.join()}`);
+    return dueChanges(view, three, ['d', 'e'], surveyOf({ c })).map(
+      ({ add, remove }) => `+${add.join()} -${remove.join()}`,
+    );
   }
   const formed = membershipOf(1, [1, 2, 3]);
 
@@ -221,8 +229,16 @@ describe('the changes that the seats make due', () => {
   });
 
   it('remove a learner whose seat another replica has taken', () => {
-    expect(changesOf(formed, 'abccc', [1, 2])).to.deep.equal(['+ -4']);
-    expect(changesOf(formed, 'abcc', [1, 2, 3])).to.deep.equal(['+ -4']);
+    const runs = (id: number) => ({ ...taken('serving'), replica: replicaId(id) });
+    expect(changesOf(formed, 'abcc', [1, 2, 3], [], runs(3))).to.deep.equal(['+ -4']);
+    expect(changesOf(formed, 'abccc', [1, 2], [], runs(5))).to.deep.equal(['+ -4']);
+    expect(changesOf(formed, 'abccc', [1, 2], [], runs(4))).to.deep.equal(['+ -5']);
+  });
+
+  it('keep the last learners of a seat that does not answer, also while its lost voter still seems active', () => {
+    expect(changesOf(formed, 'abcc', [1, 2, 3])).to.deep.equal([]);
+    expect(changesOf(formed, 'abccc', [1, 2])).to.deep.equal([]);
+    expect(changesOf(formed, 'abccccc', [1, 2])).to.deep.equal(['+ -4']);
   });
 
   it('remove the members of all vacated seats at once, and none at other addresses', () => {
