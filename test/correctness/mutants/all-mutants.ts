@@ -20,6 +20,7 @@ import { readMutants } from './reads.js';
 import { reportedVoteMutants } from './reported-votes.js';
 import { requestIdMutants } from './request-ids.js';
 import { requestQueueMutants } from './request-queue.js';
+import { seatMutants } from './seats.js';
 import { shardMutants } from './shards.js';
 import { stateFileMutants } from './state-file.js';
 import { trailMutants } from './trail.js';
@@ -48,6 +49,7 @@ export const mutants: readonly Mutant[] = [
   ...apiMutants,
   ...upgradeMutants,
   ...membershipMutants,
+  ...seatMutants,
   ...shardMutants,
   ...batchMutants,
   ...operationMutants,

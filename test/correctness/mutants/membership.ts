@@ -274,27 +274,6 @@ export const membershipMutants: readonly Mutant[] = [
     ],
   },
   {
-    name: 'silent-seat-counts-as-empty',
-    rule: 'R34: a cluster is founded only after every seat has answered',
-    engine: 'omnipaxos',
-    detectedBy: 'replica/membership/seats',
-    edits: [{ file: 'replica/membership/seats.js', find: 'silent.length > 0', replace: 'false' }],
-  },
-  {
-    name: 'founded-beside-data',
-    rule: 'R34: a cluster is founded only if every seat is empty',
-    engine: 'omnipaxos',
-    detectedBy: 'replica/membership/seats',
-    edits: [{ file: 'replica/membership/seats.js', find: 'holding.length > 0', replace: 'false' }],
-  },
-  {
-    name: 'opened-before-all-seats-joined',
-    rule: 'R34: a new cluster opens only after every seat has joined it',
-    engine: 'omnipaxos',
-    detectedBy: 'replica/membership/seats',
-    edits: [{ file: 'replica/membership/seats.js', find: 'isComplete && add.length', replace: 'add.length' }],
-  },
-  {
     name: 'running-predecessor-replaced',
     rule: 'seats: a learner replaces only a silent voter',
     engine: 'omnipaxos',

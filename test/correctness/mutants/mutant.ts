@@ -35,7 +35,7 @@ export interface Mutant {
   /** Whether the replicas keep trails in every seed; by default in none. */
   readonly hasTrails?: boolean;
   /** Runs in place of random faults. */
-  readonly scenario?: keyof typeof memberScenarios | keyof typeof groupScenarios;
+  readonly scenario?: keyof typeof memberScenarios | keyof typeof groupScenarios | 'seats';
   /** A test file that runs in place of the simulation, for instance `state/sessions/sessions`. */
   readonly detectedBy?: string;
   /** Further changes that are correct but make the bug visible more often. */

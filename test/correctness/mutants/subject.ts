@@ -41,7 +41,8 @@ async function runSeed(mutant: Mutant, seed: number) {
   if (scenario !== undefined && engine !== 'primary-backup') {
     const { memberScenarios } = await import('../../sim/member-scenarios.js');
     const { groupScenarios } = await import('../../sim/group-scenarios.js');
-    return await { ...memberScenarios, ...groupScenarios }[scenario](engine, seed).then(
+    const { simulateSeats: seats } = await import('../../sim/seats/run.js');
+    return await { ...memberScenarios, ...groupScenarios, seats }[scenario](engine, seed).then(
       () => undefined,
       (error: unknown) => ({ check: `scenario ${scenario}`, message: String(error) }),
     );
