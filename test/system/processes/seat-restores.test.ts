@@ -3,9 +3,7 @@ import { cpSync, existsSync, mkdirSync, truncateSync, writeFileSync } from 'node
 import { hashToken } from '../../../src/api/access/policy.js';
 import { listFiles, suffixes } from '../../../src/backup/archive/names.js';
 import { exitCodes } from '../../../src/cli/errors.js';
-import { parseAddress } from '../../../src/rpc/address.js';
 import { peerAddressOf } from '../../../src/server/addresses.js';
-import { Lobby } from '../../../src/server/seats/lobby.js';
 import { archivedThrough } from '../../backup/archive/archived-cluster.js';
 import { callAt, enableAuth, passwordOf } from '../../support/users.js';
 import { runCommand } from './command.js';
@@ -62,19 +60,12 @@ describe('a new cluster of seats without TLS', function () {
         cpSync(pods.path('saved', seat), backupsOf(seat), { recursive: true, preserveTimestamps: true });
     });
 
-    it('is restored by the first seat whose archive ends last', async () => {
+    it('is restored by the first seat whose archive ends last, beside an interrupted restore', async () => {
+      mkdirSync(pods.path(1, 'data/data'), { recursive: true });
+      writeFileSync(pods.path(1, 'data/data/restore-incomplete'), '');
       for (const seat of all) restore(seat, 'latest');
       await expectValue('last');
       expect(restorers()).to.deep.equal([2]);
-    });
-
-    it('is restored by a seat that has the revision, beside a seat without backups and an interrupted restore', async () => {
-      await pods.lose(2, 'backups');
-      mkdirSync(pods.path(1, 'data/data'), { recursive: true });
-      writeFileSync(pods.path(1, 'data/data/restore-incomplete'), '');
-      for (const seat of all) restore(seat, '3');
-      await expectValue('middle');
-      expect(restorers()).to.deep.equal([3]);
     });
 
     it('waits if the named seat lacks the latest moment, and goes back to it on request', async () => {
@@ -120,24 +111,6 @@ describe('a new cluster of seats without TLS', function () {
     expect(existsSync(pods.path(1, 'data/data'))).to.equal(false);
     writeFileSync(report, '');
     await pods.ready(...all);
-  });
-
-  it('is not founded if another seat begins one during the first round of questions', async () => {
-    const peerOf = (seat: number) => peerAddressOf(pods.address(seat));
-    const empty = { kind: 'empty', founder: peerOf(1), restores: false, hasRemains: false } as const;
-    await using second = new Lobby(empty);
-    await using third = new Lobby(empty);
-    const answers = [empty];
-    const founding = { kind: 'holding', replica: undefined, stop: 'none' };
-    Object.defineProperty(third, 'report', { get: () => answers.pop() ?? founding });
-    for (const [index, lobby] of [second, third].entries()) {
-      const own = peerOf(index + 2);
-      await lobby.listen({ own, peers: parseAddress(own), metrics: undefined }, undefined);
-    }
-    start(1);
-    await waits(1, /cluster-founded|creates the cluster/);
-    expect(answers).to.deep.equal([]);
-    expect(pods.process(1).stderr).not.to.include('cluster-founded');
   });
 
   it('forms with an access file, and admits a later replica only with the reservation that it advises', async () => {

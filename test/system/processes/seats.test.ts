@@ -1,3 +1,5 @@
+// The rules of the seats are tested in sim/seats. These cases test what connects them to files, sockets and Kubernetes.
+
 import { expect } from 'chai';
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { compareStamps, listFiles, suffixes } from '../../../src/backup/archive/names.js';
@@ -58,23 +60,10 @@ describe('the pods of a StatefulSet', function () {
     expect((await pods.client(1, 'put', 'greeting', 'hello')).exit).to.equal(0);
   });
 
-  it('replace the founder after the loss of its volume, and ignore a restore that is still set', async () => {
-    const pods = podsOf();
-    await underLoad(pods, async () => {
-      await pods.lose(1, 'data');
-      pods.start([1], '--restore-from', pods.path(1, 'backups/synod'), '--restore-at', 'latest');
-      await pods.ready(1);
-      // A pod that is ready makes up for the failure of another.
-      await pods.kill(2);
-      expect(await greeting(1)).to.equal('hello');
-    });
-    expect(pods.process(1).stderr).not.to.include('cluster-restored');
-    await pods.expectMembers(1, [2, 3, 4]);
-  });
-
   it('delay the upgrade of a pod while another is down', async () => {
     const pods = podsOf();
     await underLoad(pods, async () => {
+      await pods.kill(2);
       const hook = pods.prepareStop(3);
       await hook.printed('stderr', /waiting: the other voters that serve are no majority/);
       expect(await greeting(3)).to.equal('hello');
@@ -85,53 +74,26 @@ describe('the pods of a StatefulSet', function () {
       pods.start([3]);
       await pods.ready(2, 3);
     });
-    await pods.expectMembers(1, [2, 3, 4]);
+    await pods.expectMembers(1, [1, 2, 3]);
   });
 
-  it('let only one of two pods stop at once', async () => {
+  it('follow the number of members, and set the volume of a removed one aside until its successor votes', async () => {
     const pods = podsOf();
-    const hooks = new Map([1, 2].map((seat) => [seat, pods.prepareStop(seat)]));
-    const first = await Promise.race(Array.from(hooks, ([seat, hook]) => hook.exited.then(() => seat)));
-    const second = 3 - first;
-    await hooks.get(second)!.printed('stderr', /waiting/);
-    for (const seat of [first, second]) {
-      await pods.terminate(seat, hooks.get(seat));
-      expect(await greeting(3)).to.equal('hello');
-      pods.start([seat]);
-      await pods.ready(seat);
-    }
-  });
-
-  it('grow to five, and shrink before the pods stop, also if one of them is down', async () => {
-    const pods = podsOf();
-    await underLoad(pods, async () => {
-      pods.scale(5);
-      pods.start([4, 5]);
-      await pods.ready(4, 5);
-      await pods.expectMembers(1, [2, 3, 4, 5, 6]);
-      await pods.kill(5);
-      pods.scale(3);
-      await pods.terminate(4);
-      await pods.expectMembers(1, [2, 3, 4]);
-    });
-    expect(pods.process(4).stderr).to.include('was removed from the cluster');
-  });
-
-  it('grow again with the volumes that were kept', async () => {
-    const pods = podsOf();
-    expect(readdirSync(pods.path(5, 'data'))).to.deep.equal(['data']);
-    await underLoad(pods, async () => {
-      pods.scale(5);
-      pods.start([4, 5]);
-      await pods.ready(4, 5);
-      await pods.expectMembers(1, [2, 3, 4, 7, 8]);
-      await pods
-        .process(5)
-        .until('the old files are gone', () => !existsSync(pods.path(5, 'data/data.removed')));
-      pods.scale(3);
-      await Promise.all([pods.terminate(4), pods.terminate(5)]);
-      await pods.expectMembers(1, [2, 3, 4]);
-    });
+    pods.scale(4);
+    pods.start([4]);
+    await pods.ready(4);
+    pods.scale(3);
+    expect((await pods.process(4).exited).exit).to.equal(exitCodes.removed);
+    expect(readdirSync(pods.path(4, 'data'))).to.deep.equal(['data.removed']);
+    pods.scale(4);
+    pods.start([4]);
+    await pods.ready(4);
+    await pods.expectMembers(1, [1, 2, 3, 5]);
+    await pods
+      .process(4)
+      .until('the old files are gone', () => !existsSync(pods.path(4, 'data/data.removed')));
+    pods.scale(3);
+    await pods.terminate(4);
   });
 
   it('all stop at an uninstall, remove no member, and start without the API server', async () => {
@@ -140,7 +102,7 @@ describe('the pods of a StatefulSet', function () {
     await Promise.all([1, 2, 3].map((seat) => pods.terminate(seat)));
     pods.start([1, 2, 3]);
     await pods.ready(1, 2, 3);
-    await pods.expectMembers(1, [2, 3, 4]);
+    await pods.expectMembers(1, [1, 2, 3]);
     pods.kubernetes.refusal = undefined;
   });
 
@@ -153,7 +115,7 @@ describe('the pods of a StatefulSet', function () {
     await pods.ready(1, 2, 3);
   });
 
-  it('found no cluster with two lost volumes and two added pods', async () => {
+  it('found no empty cluster beside backups', async () => {
     const pods = podsOf();
     expect((await pods.client(3, 'put', 'greeting', 'last')).exit).to.equal(0);
     await pods.process(3).until('the write is archived', async () => {
@@ -161,20 +123,9 @@ describe('the pods of a StatefulSet', function () {
       const { stdout: written } = await pods.client(3, 'history', 'greeting', '--json');
       return Number(/"revision":"?(\d+)/.exec(stdout)![1]) >= Number(/"revision":"?(\d+)/.exec(written)![1]);
     });
-    await Promise.all([1, 2, 4, 5].map((seat) => pods.lose(seat, 'data', 'backups')));
-    pods.scale(5);
-    pods.start([1, 2, 4, 5]);
-    await pods.process(1).printed('stderr', /there is data at [\d.:]+, but no majority serves/);
-    await pods.kill(3);
-    await pods.process(1).printed('stderr', /no majority serves[^]*needs an answer/);
-    await pods.kill(4, 5);
-    pods.scale(3);
-  });
-
-  it('found no empty cluster beside backups', async () => {
-    const pods = podsOf();
+    await Promise.all([1, 2].map((seat) => pods.lose(seat, 'data', 'backups')));
     await pods.lose(3, 'data');
-    pods.start([3]);
+    pods.start([1, 2, 3]);
     await pods.process(1).printed('stderr', /backups or files of an earlier cluster remain/);
     expect(existsSync(pods.path(1, 'data/data'))).to.equal(false);
   });
@@ -195,10 +146,6 @@ describe('the pods of a StatefulSet', function () {
     expect(pods.process(3).stderr).to.match(/"atRevision":\d+.*later writes are lost/);
     for (const seat of [1, 2, 3]) expect(await greeting(seat)).to.equal('last');
     await pods.process(3).printed('stderr', /backup-saved/);
-    await underLoad(pods, async () => {
-      await pods.kill(3);
-      expect(await greeting(1)).to.equal('last');
-    });
   });
 
   it('repeat no restore whose flags were forgotten, unless the later cluster is named', async () => {
