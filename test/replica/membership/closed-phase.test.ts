@@ -218,6 +218,22 @@ for (const engine of ['omnipaxos', 'paxos'] as const)
       });
     }
 
+    it('admits a member of 0.8.0 that holds 17 and has missed the raise, although it announces 17 as its maximum', async () => {
+      const { cluster, stop, start, untilServing } = await underLoad(17);
+      stop(1, 2, 3);
+      start(latestRelease, 1, 2);
+      await untilServing(1, 2);
+      const { helloProtocol, phase } = cluster.replica(1);
+      // The 0.8.0 of the simulator announces at least 18, as this release does.
+      const hello = {
+        ...helloProtocol.lastHello(replicaId(2))!,
+        stateVersion: 17,
+        maximumStateVersion: 17,
+        upgrade: { stateVersion: 18, remainingMs: 0 },
+      };
+      expect(phase.standingOf(replicaId(3), hello)).to.deep.equal({ kind: 'member' });
+    });
+
     it('lets a replica that has missed the raise catch up with members of 0.8.0', async () => {
       const { stop, start, untilServing, exits } = await underLoad(17);
       stop(1, 2, 3);
