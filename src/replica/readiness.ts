@@ -28,7 +28,7 @@ export interface ReadinessOptions {
   readonly engine: Pick<Engine, 'unavailableReason'>;
   readonly admission: Pick<VotingAdmission, 'unavailableReason'>;
   readonly loneFounder: Pick<LoneFounder, 'isListening'>;
-  readonly firstRevision: Pick<FirstRevision, 'isPending' | 'trouble'>;
+  readonly firstRevision: Pick<FirstRevision, 'isPending' | 'awaitsSeats' | 'trouble'>;
   readonly readProbe: Pick<ReadProbe, 'trouble'>;
   readonly diskHealth: Pick<DiskHealth, 'isHanging' | 'trouble'>;
   readonly disks: Pick<MemberDisks, 'isFull'>;
@@ -44,12 +44,17 @@ export class Readiness {
 
   /** Whether requests to this replica can succeed now. Every signal of readiness reports this. */
   get serving(): boolean {
-    const { participation, firstRevision } = this.options;
+    return !this.options.firstRevision.isPending && this.#isUntroubled;
+  }
+
+  /** As `serving`, but also while a restored cluster waits for its other seats. */
+  get admitsSeats(): boolean {
+    return this.options.firstRevision.awaitsSeats ? this.#isUntroubled : this.serving;
+  }
+
+  get #isUntroubled(): boolean {
     return (
-      participation.participates() &&
-      !firstRevision.isPending &&
-      this.#readTrouble === '' &&
-      this.#accessTrouble === ''
+      this.options.participation.participates() && this.#readTrouble === '' && this.#accessTrouble === ''
     );
   }
 

@@ -47,6 +47,8 @@ interface MemberSettings extends ProtectionGaps {
   readonly keepCluster?: boolean;
   /** At its first start, a lone founder waits for calls of former peers before it serves. Default false. */
   readonly listensFirst?: boolean;
+  /** Whether the replica runs with `--auto-join`, so that a cluster of one member is still forming. */
+  readonly hasSeat?: boolean;
   /** See `RegisteredReplica.loneClusterId`. */
   readonly loneClusterId?: string | undefined;
   readonly listing?: MemberListing | undefined;

@@ -111,6 +111,11 @@ export class Replica<Opened extends Engine = Engine> {
     return this.#parts.readiness.serving;
   }
 
+  /** See `Readiness`. */
+  get admitsSeats(): boolean {
+    return this.#parts.readiness.admitsSeats;
+  }
+
   get hasLeader(): boolean {
     return this.#parts.participation.hasLeader();
   }

@@ -48,6 +48,7 @@ import { Readiness } from './readiness.js';
 import type { ReplicaOptions, ReplicaSettings } from './replica-options.js';
 import { KeyValueFrontend } from './requests/frontend.js';
 import { MajorityClock } from './majority-clock.js';
+import { isForming } from './membership/seats.js';
 import { RequestAges } from './requests/request-ages.js';
 import { RunState } from './run-state.js';
 import { LocalGroup } from './shards/local-group.js';
@@ -219,7 +220,13 @@ function wireCore<Opened extends Engine>(
       group,
     }),
     majorityClock,
-    firstRevision: new FirstRevision(state, log, majorityClock, settings),
+    firstRevision: new FirstRevision(
+      state,
+      log,
+      majorityClock,
+      settings,
+      () => settings.hasSeat === true && isForming(state.membership),
+    ),
   };
 }
 

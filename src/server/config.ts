@@ -104,6 +104,7 @@ export interface ReplicaConfig extends NodeConfig {
     | 'rebuild'
     | 'keepCluster'
     | 'listensFirst'
+    | 'hasSeat'
     | 'holdStateVersion'
     | 'upgradeWaitMs'
     | 'peerUrls'

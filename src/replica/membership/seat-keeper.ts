@@ -36,6 +36,7 @@ export interface KeptReplica {
   readonly memberOperations: MemberOperations;
   readonly registry: PeerRegistry;
   readonly serving: boolean;
+  readonly admitsSeats: boolean;
 }
 
 export interface SeatKeeperOptions {
@@ -76,8 +77,8 @@ export class SeatKeeper {
   }
 
   report(): TakenSeat {
-    const { serving, membership, registry } = this.#options.replica;
-    const kind = serving ? (isForming(membership) ? 'forming' : 'serving') : 'holding';
+    const { admitsSeats, membership, registry } = this.#options.replica;
+    const kind = admitsSeats ? (isForming(membership) ? 'forming' : 'serving') : 'holding';
     return { kind, replica: registry.me, stop: this.#stopState };
   }
 
@@ -87,9 +88,9 @@ export class SeatKeeper {
     let lastProblem = '';
     let repeats = 0;
     while (!closing.aborted) {
-      const { membership, registry, serving } = replica;
+      const { membership, registry, admitsSeats } = replica;
       const { voters } = latestEpoch(membership);
-      const mayPropose = serving && voters.includes(registry.me);
+      const mayPropose = admitsSeats && voters.includes(registry.me);
       const problem = mayPropose ? await this.#proposeChange(closing).catch(errorMessage) : '';
       repeats = problem === lastProblem ? repeats + 1 : 0;
       lastProblem = problem;

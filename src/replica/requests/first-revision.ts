@@ -23,22 +23,28 @@ export class FirstRevision {
     private readonly log: Pick<ReplicatedLog<unknown>, 'propose'>,
     private readonly majorityClock: Pick<MajorityClock, 'agreedMs' | 'trouble'>,
     private readonly settings: { readonly clock: Clock; readonly logger: Logger },
+    private readonly isForming: () => boolean,
   ) {}
 
   get isPending(): boolean {
     return isProvisional(this.state.administration);
   }
 
+  /** The seat that has restored is the only voter at first, and its clock alone must not decide. */
+  get awaitsSeats(): boolean {
+    return this.isPending && this.isForming();
+  }
+
   /** Why this replica cannot propose the revision that is pending; empty if it can, or if none is. */
   get trouble(): string {
-    if (!this.isPending) return '';
+    if (!this.isPending || this.awaitsSeats) return '';
     const timeMs = this.majorityClock.agreedMs();
     return timeMs === undefined ? this.majorityClock.trouble : (this.#problemAt(timeMs) ?? '');
   }
 
   /** Resolves when the revision is agreed. Only the first of several proposals has an effect. @throws CallError, LogError */
   async propose(signal: CancelSignal): Promise<void> {
-    const timeMs = this.majorityClock.agreedMs();
+    const timeMs = this.awaitsSeats ? undefined : this.majorityClock.agreedMs();
     if (timeMs === undefined) throw this.trouble === '' ? clocksUnknown() : outsideCluster(this.trouble);
     const problem = this.#problemAt(timeMs);
     if (problem !== undefined) throw outsideCluster(problem);

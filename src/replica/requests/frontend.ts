@@ -37,8 +37,6 @@ import type { RequestAges } from './request-ages.js';
 import { ServerSession } from './server-session.js';
 import type { Frontend, Proposal } from './proposal.js';
 
-/** No upgrade gives request ids to primary-backup. */
-
 /** How reads are made linearizable: by a quorum read barrier, or by a log entry. */
 export type ReadPath = 'barrier' | 'log';
 

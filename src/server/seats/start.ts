@@ -139,7 +139,7 @@ export class SeatStart {
       config.onFailure(error);
     };
     // The founder has asked its peers, so it need not listen for them.
-    const settings = { ...config.settings, listensFirst: false };
+    const settings = { ...config.settings, listensFirst: false, hasSeat: true };
     return runReplica({ ...config, cluster, settings, onFailure }, (replica, peerServer) => {
       const keeper = hooks.onOpen(replica);
       serveSeat(peerServer, keeper);

@@ -1,9 +1,12 @@
 import { expect } from 'chai';
 import { cpSync, existsSync, mkdirSync, truncateSync, writeFileSync } from 'node:fs';
+import { KVService } from '../../../gen/etcdserverpb/rpc.js';
 import { hashToken } from '../../../src/api/access/policy.js';
 import { listFiles, suffixes } from '../../../src/backup/archive/names.js';
 import { exitCodes } from '../../../src/cli/errors.js';
+import { revisionAt } from '../../../src/replica/clock-revision.js';
 import { peerAddressOf } from '../../../src/server/addresses.js';
+import { put } from '../../api/etcd/etcd-client.js';
 import { archivedThrough } from '../../backup/archive/archived-cluster.js';
 import { callAt, enableAuth, passwordOf } from '../../support/users.js';
 import { runCommand } from './command.js';
@@ -66,6 +69,18 @@ describe('a new cluster of seats without TLS', function () {
       for (const seat of all) restore(seat, 'latest');
       await expectValue('last');
       expect(restorers()).to.deep.equal([2]);
+    });
+
+    it('takes its first revision from the clocks of the majority, and not from that of the seat that restores', async () => {
+      const beginMs = Date.now();
+      const shift = 'const { now } = Date; Date.now = () => now() - 86_400_000;';
+      const slow = { NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(shift)}` };
+      for (const seat of all)
+        start(seat, ['--restore-from', backupsOf(seat), '--restore-at', 'latest'], seat === 2 ? slow : {});
+      await expectValue('last');
+      expect(restorers()).to.deep.equal([2]);
+      const { header } = await callAt(pods.address(1))(KVService.put, put('key', 'new'));
+      expect(Number(header!.revision)).to.be.above(revisionAt(beginMs));
     });
 
     it('waits if the named seat lacks the latest moment, and goes back to it on request', async () => {
