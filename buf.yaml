@@ -26,6 +26,10 @@ breaking:
     - FILE_SAME_JAVA_MULTIPLE_FILES
     - FILE_SAME_JAVA_OUTER_CLASSNAME
     - FILE_SAME_JAVA_PACKAGE
+  # Only replicas exchange these messages. They reserve the fields that no supported release reads.
+  ignore_only:
+    FIELD_NO_DELETE:
+      - proto/synod/omnipaxos
   ignore:
     - proto/google
     - proto/grpc

@@ -4,7 +4,7 @@ import type { Envelope, Header } from '../../replicated-log/header.js';
 import { ballotFromWire, plausible } from '../../replicated-log/wire.js';
 import type { FastCodec } from '../../rpc/peer-duplex.js';
 import { Reader, tagsOf, Writer } from '../../runtime/protobuf.js';
-import type { AcceptDecide, Confirm, Confirmed, Heartbeat, HeartbeatRequest, Message } from './messages.js';
+import type { AcceptDecide, Confirm, Confirmed, HeartbeatRequest, Message } from './messages.js';
 import { submitFromWire } from './wire.js';
 
 const named = (...names: string[]): string[] => names.map((name) => `synod.omnipaxos.v1.${name}`);
@@ -26,13 +26,7 @@ const kindTags = tagsOf(named('Message'), {
 const ballotTags = tagsOf('synod.log.v1.Ballot', { round: 1, replicaId: 2 });
 const probeTags = tagsOf(named('HeartbeatRequest'), { round: 1, sent: 2 });
 const sentTags = tagsOf(named('NumberedMessage'), { sync: 1, counter: 2 });
-const heartbeatTags = tagsOf(named('Heartbeat'), {
-  round: 1,
-  ballot: 2,
-  candidate: 3,
-  led: 4,
-  answersProbes: 5,
-});
+const heartbeatTags = tagsOf(named('Heartbeat'), { round: 1, ballot: 2, candidate: 3, led: 4 });
 const entriesTags = tagsOf(named('AcceptDecide'), {
   ballot: 1,
   sync: 2,
@@ -98,8 +92,7 @@ function writeFields(writer: Writer, message: Frequent): Writer {
     case 'heartbeat':
       writeBallot(writer.number(heartbeatTags.round, message.round), heartbeatTags.ballot, message.ballot);
       writer.number(heartbeatTags.candidate, Number(message.candidate));
-      writer.number(heartbeatTags.led, Number(message.led));
-      return writer.number(heartbeatTags.answersProbes, 1);
+      return writer.number(heartbeatTags.led, Number(message.led));
     case 'heartbeat-request':
       writer.number(probeTags.round, message.round);
       if (message.sent === undefined) return writer;
@@ -197,18 +190,14 @@ function readMessage(reader: Reader, header: Header): Frequent {
         number: reader.number(indexTags.number),
         end: readCount(reader, indexTags.end),
       };
-    case kindTags.heartbeat: {
-      const heartbeat: Heartbeat = {
+    case kindTags.heartbeat:
+      return {
         kind: 'heartbeat',
         round: readCount(reader, heartbeatTags.round),
         ballot: readOptionalBallot(reader, heartbeatTags.ballot),
         candidate: reader.number(heartbeatTags.candidate) !== 0,
         led: reader.number(heartbeatTags.led) !== 0,
       };
-      // A field that remains unread would send the message to the generated decoder.
-      reader.number(heartbeatTags.answersProbes);
-      return heartbeat;
-    }
     case kindTags['heartbeat-request']:
       return {
         kind: 'heartbeat-request',

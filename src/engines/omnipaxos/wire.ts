@@ -69,7 +69,6 @@ const probeReplyToWire = ({
   padding: bytesToWire(padding ?? new Uint8Array()),
 });
 
-/** Release 0.7.0 reads `answersProbes`, `hasDroppedReports` and `acceptsSubmissions`, so they are sent although they are always true. */
 function kindToWire(message: Message): WireKind {
   switch (message.kind) {
     case 'heartbeat-request':
@@ -77,7 +76,7 @@ function kindToWire(message: Message): WireKind {
     case 'heartbeat':
       return {
         $case: 'heartbeat',
-        value: { ...message, ballot: optionalBallotToWire(message.ballot), answersProbes: true },
+        value: { ...message, ballot: optionalBallotToWire(message.ballot) },
       };
     case 'probe':
       return {
@@ -96,14 +95,10 @@ function kindToWire(message: Message): WireKind {
           ...entriesToWire(message),
           ...ballotsToWire(message),
           counted: message.isIntact,
-          hasDroppedReports: true,
         },
       };
     case 'accept-sync':
-      return {
-        $case: 'acceptSync',
-        value: { ...message, ...entriesToWire(message), acceptsSubmissions: true },
-      };
+      return { $case: 'acceptSync', value: { ...message, ...entriesToWire(message) } };
     case 'page-received':
       return { $case: 'pageReceived', value: { ...message, ballot: ballotToWire(message.ballot) } };
     case 'accept-decide': {

@@ -151,19 +151,6 @@ describe('the OmniPaxos wire format', () => {
     });
   }
 
-  it('sets the fields without which release 0.7.0 would not probe, submit or withdraw reports', () => {
-    const fields = {
-      heartbeat: 'answersProbes',
-      promise: 'hasDroppedReports',
-      acceptSync: 'acceptsSubmissions',
-    };
-    for (const [kind, field] of Object.entries(fields)) {
-      const sent = samples.filter((sample) => sample.kind?.$case === kind);
-      expect(sent).not.to.be.empty;
-      for (const sample of sent) expect(sample.kind?.value).to.have.property(field, true);
-    }
-  });
-
   it('rejects implausible numbers and names the field', () => {
     const far = limits.highestNumber + 1;
     const refused = new Set<string>();

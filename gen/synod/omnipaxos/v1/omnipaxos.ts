@@ -103,8 +103,6 @@ export interface Heartbeat {
    * round.
    */
   led: boolean;
-  /** Always true. Release 0.7.0 sends no Probe without it. */
-  answersProbes: boolean;
 }
 
 /** Probe measures the round trip between two voters. */
@@ -193,11 +191,6 @@ export interface Promise {
   values: Buffer[];
   /** Whether this is the last page. */
   last: boolean;
-  /**
-   * Always true: the sender will not use any voted_end that was sent before the
-   * Prepare. Release 0.7.0 reads it.
-   */
-  hasDroppedReports: boolean;
 }
 
 /**
@@ -223,8 +216,6 @@ export interface AcceptSync {
   last: boolean;
   /** First slot that is not decided at the leader. */
   decidedEnd: number;
-  /** Always true. Release 0.7.0 sends no Submit or ReadIndexRequest without it. */
-  acceptsSubmissions: boolean;
 }
 
 /**
@@ -850,7 +841,7 @@ export const NumberedMessage: MessageFns<NumberedMessage> = {
 };
 
 function createBaseHeartbeat(): Heartbeat {
-  return { round: 0, ballot: undefined, candidate: false, led: false, answersProbes: false };
+  return { round: 0, ballot: undefined, candidate: false, led: false };
 }
 
 export const Heartbeat: MessageFns<Heartbeat> = {
@@ -866,9 +857,6 @@ export const Heartbeat: MessageFns<Heartbeat> = {
     }
     if (message.led !== false) {
       writer.uint32(32).bool(message.led);
-    }
-    if (message.answersProbes !== false) {
-      writer.uint32(40).bool(message.answersProbes);
     }
     return writer;
   },
@@ -916,14 +904,6 @@ export const Heartbeat: MessageFns<Heartbeat> = {
             }
 
             message.led = reader.bool();
-            continue;
-          }
-          case 5: {
-            if (tag !== 40) {
-              break;
-            }
-
-            message.answersProbes = reader.bool();
             continue;
           }
         }
@@ -1259,7 +1239,6 @@ function createBasePromise(): Promise {
     first: 0,
     values: [],
     last: false,
-    hasDroppedReports: false,
   };
 }
 
@@ -1297,9 +1276,6 @@ export const Promise: MessageFns<Promise> = {
     }
     if (message.last !== false) {
       writer.uint32(88).bool(message.last);
-    }
-    if (message.hasDroppedReports !== false) {
-      writer.uint32(96).bool(message.hasDroppedReports);
     }
     return writer;
   },
@@ -1405,14 +1381,6 @@ export const Promise: MessageFns<Promise> = {
             message.last = reader.bool();
             continue;
           }
-          case 12: {
-            if (tag !== 96) {
-              break;
-            }
-
-            message.hasDroppedReports = reader.bool();
-            continue;
-          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1427,16 +1395,7 @@ export const Promise: MessageFns<Promise> = {
 };
 
 function createBaseAcceptSync(): AcceptSync {
-  return {
-    ballot: undefined,
-    sync: 0,
-    page: 0,
-    first: 0,
-    values: [],
-    last: false,
-    decidedEnd: 0,
-    acceptsSubmissions: false,
-  };
+  return { ballot: undefined, sync: 0, page: 0, first: 0, values: [], last: false, decidedEnd: 0 };
 }
 
 export const AcceptSync: MessageFns<AcceptSync> = {
@@ -1461,9 +1420,6 @@ export const AcceptSync: MessageFns<AcceptSync> = {
     }
     if (message.decidedEnd !== 0) {
       writer.uint32(56).uint64(message.decidedEnd);
-    }
-    if (message.acceptsSubmissions !== false) {
-      writer.uint32(64).bool(message.acceptsSubmissions);
     }
     return writer;
   },
@@ -1535,14 +1491,6 @@ export const AcceptSync: MessageFns<AcceptSync> = {
             }
 
             message.decidedEnd = longToNumber(reader.uint64());
-            continue;
-          }
-          case 8: {
-            if (tag !== 64) {
-              break;
-            }
-
-            message.acceptsSubmissions = reader.bool();
             continue;
           }
         }
