@@ -27,9 +27,6 @@ export const firstVersionWithRevisions = stateVersionOf(4);
 /** `primary-backup` has no command that raises the version, so it keeps this one. */
 export const primaryBackupVersion = stateVersionOf(5);
 
-/** Ends the error of a feature that the active version lacks. */
-export const finishUpgradeAdvice = 'upgrade all replicas, and run `synod finish-upgrade`';
-
 /** A RaiseVersion to a version that this software cannot apply (R14). */
 export class UnsupportedVersion extends Error {
   constructor(version: number, maximum: number) {

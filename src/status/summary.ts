@@ -67,7 +67,7 @@ type Condition = Pick<Summary, 'state' | 'detail'>;
 
 const harmlessStates: readonly Summary['state'][] = ['healthy', 'changing', 'catching-up', 'trial'];
 const notServing = 'The cluster is unavailable.';
-export const nothingToDo = 'No action is needed.';
+const nothingToDo = 'No action is needed.';
 
 const outage = (state: Summary['state'], voters: number, detail: string, headline = notServing): Summary => ({
   state,

@@ -6,12 +6,11 @@ import type { ReachableStatus } from './report.js';
 
 /** What users gain from each state version that a cluster can wait for. docs/reference/versions.md has the whole list. */
 const features: Readonly<Record<number, string>> = {
-  18: 'retries by the clients for Go and Python, the protection of the whole cluster by an access file, and leases and the full history for writes of KVService',
   19: 'discarding the oldest history before it fills the quota, and request ids that no flood displaces too early',
 };
 
 /** The first release of each state version at which a cluster can wait. The cluster may have come from an earlier one. */
-const firstReleases: Readonly<Record<number, string>> = { 17: '0.7.0', 18: '0.8.0' };
+const firstReleases: Readonly<Record<number, string>> = { 18: '0.8.0' };
 
 const finishCommand = '`synod finish-upgrade`';
 

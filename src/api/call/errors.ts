@@ -1,6 +1,5 @@
 import { CallError, FinalError } from '../../rpc/call-error.js';
 import { closureOf, type Administration } from '../../state/administration.js';
-import { finishUpgradeAdvice } from '../../state/versions.js';
 
 /** A request was not executed because of another group, so another replica of this one would not help. */
 export class GroupUnavailable extends CallError {
@@ -12,10 +11,6 @@ export class GroupUnavailable extends CallError {
 /** The error of what Synod does not offer. */
 export const notOffered = (message: string): CallError =>
   new CallError({ code: 'UNIMPLEMENTED', reason: 'NOT_AVAILABLE', message });
-
-/** The error of what needs a later state version. */
-export const notUpgraded = (what: string): CallError =>
-  notOffered(`${what} until the upgrade is finished; ${finishUpgradeAdvice}`);
 
 export const noLeaderText = 'etcdserver: no leader';
 

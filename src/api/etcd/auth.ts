@@ -22,7 +22,7 @@ import { changeTask, unchanged, type TaskRunner } from '../call/task.js';
 import { untimed } from '../call/untimed.js';
 import { unary, type Method } from '../call/method.js';
 import { note } from '../call/trail-events.js';
-import { notOffered, notUpgraded } from '../call/errors.js';
+import { notOffered } from '../call/errors.js';
 import { authErrors, refusalError } from './errors.js';
 import { Headers } from './header.js';
 
@@ -129,8 +129,6 @@ export class AuthApi {
 
   async unprotect(call: Call): Promise<Headed> {
     await barrier(call, this.backend);
-    if (!this.backend.view().recordsProtection)
-      throw notUpgraded('the cluster does not record its protection');
     return this.change('unprotect', {}, call);
   }
 

@@ -5,18 +5,10 @@ import {
   type Change,
   type ListStoredChangesRequest,
 } from '../../../gen/synod/trail/v1/trail.js';
-import { CallError } from '../../rpc/call-error.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import type { Span } from '../../state/mvcc/spans.js';
 import { Page } from '../../trail/search.js';
 import { highestRevision, type GroupQueries } from '../shards/queries.js';
-
-/** A member of an earlier release finds no request that it knows. */
-function asUnimplemented(error: unknown): never {
-  if (!(error instanceof CallError) || error.code !== 'INVALID_ARGUMENT') throw error;
-  const message = 'a group runs an earlier release, which cannot list its changes; finish the upgrade';
-  throw new CallError({ code: 'UNIMPLEMENTED', reason: 'NOT_AVAILABLE', message });
-}
 
 /** @param spans the selected keys that the client may read @throws CallError */
 export async function storedChangesOfCluster(
@@ -31,16 +23,14 @@ export async function storedChangesOfCluster(
   const toRevision = Math.min(wantedTo, revision);
   const revisions = { fromRevision: wantedFrom, toRevision };
   const kind = { $case: 'storedChanges', value: { ...request, revisions } } as const;
-  const parts = await queries
-    .visit(
-      spans,
-      async (span) => {
-        const query = { $case: 'span', value: { span, revision: toRevision, kind } } as const;
-        return ListStoredChangesResponse.decode(await queries.ask(span.group, query, signal));
-      },
-      signal,
-    )
-    .catch(asUnimplemented);
+  const parts = await queries.visit(
+    spans,
+    async (span) => {
+      const query = { $case: 'span', value: { span, revision: toRevision, kind } } as const;
+      return ListStoredChangesResponse.decode(await queries.ask(span.group, query, signal));
+    },
+    signal,
+  );
   const firstRevision = parts.reduce((first, part) => Math.max(first, part.firstRevision), 0);
   let fromRevision = parts.reduce((from, part) => Math.max(from, part.fromRevision), wantedFrom);
   const page = new Page(request.limit);

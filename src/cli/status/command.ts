@@ -4,7 +4,7 @@ import { CommandFailure, exitCodes, type ExitCode } from '../errors.js';
 import type { ClientFlags } from '../client.js';
 import { printJson, type Terminal } from '../terminal.js';
 import { answersOf } from '../../status/members.js';
-import { isOutage, nothingToDo, summarize, withOtherGroups, type Summary } from '../../status/summary.js';
+import { isOutage, summarize, withOtherGroups, type Summary } from '../../status/summary.js';
 import { Surveyor, type Survey } from '../../status/survey.js';
 import { lineWidth, wrap } from '../layout.js';
 import { noReplicaReachable } from './fetch.js';
@@ -93,10 +93,7 @@ function frameOf(status: ClusterStatus, isWide: boolean, notes?: GroupNotes): Fr
   const summary = summarize(all);
   const sentence = `${summary.headline} ${summary.tolerance}`;
   const { sentences = [] } = notes ?? {};
-  // Replicas of version 0.7.0 do not report that they are one of several groups.
-  const details =
-    summary.detail === nothingToDo && notes !== undefined ? sentences : [summary.detail, ...sentences];
-  const texts = [sentence, ...details, summary.upgrade, ...restorableLines(all)];
+  const texts = [sentence, summary.detail, ...sentences, summary.upgrade, ...restorableLines(all)];
   const fit = (line: string) => (isWide ? [printable(line)] : wrap(printable(line), lineWidth, '  '));
   const table = isWide
     ? statusTable(all).trimEnd().split('\n')

@@ -66,7 +66,7 @@ export interface ViewSource {
   /** The history is short until the first transaction is applied; see `usedHistoryLimitBytes`. */
   readonly hasShortHistory: boolean;
   readonly administration?: Administration;
-  readonly version?: Pick<StateVersion, 'hasVersionedStore' | 'recordsProtection'>;
+  readonly version?: Pick<StateVersion, 'hasVersionedStore'>;
 }
 
 /**
@@ -103,11 +103,6 @@ export class ReadView {
   /** False with `primary-backup`, and while a replica that is closed to clients still has the store of state versions 1 to 3. */
   get isAvailable(): boolean {
     return this.source !== undefined && this.source.version?.hasVersionedStore !== false;
-  }
-
-  /** See `StateVersion`. */
-  get recordsProtection(): boolean {
-    return this.source?.version?.recordsProtection === true;
   }
 
   /** The current one, because it has no history. */
