@@ -63,14 +63,15 @@ const channelOptions: ChannelOptions = {
  * keeps its connection, or tries to connect for as long as the process runs.
  */
 export class ClosableClient extends Client {
-  /** Undefined after `close`, or if interceptors must see every call. */
+  /** How `byte-stream.ts` connects. Undefined if the channel has interceptors or rare pings, which that transport does not offer. */
   route: CredentialsWithinLimits | undefined;
   /** Set by `byte-stream.ts`, whose code clerks do not load. */
   direct: DirectChannel | undefined;
   link: SlowLink | undefined;
+  isClosed = false;
 
   override close(): void {
-    this.route = undefined;
+    this.isClosed = true;
     this.direct?.close();
     super.close();
     setImmediate(() => super.close());

@@ -69,7 +69,6 @@ export interface NodeConfig extends Given<NodeOptions>, Given<LoginOptions>, Dir
   readonly roundTimeoutMs: number;
   readonly logger: Logger;
   readonly onFailure: (error: unknown) => void;
-  readonly peerInterceptors?: StartReplicaOptions['peerInterceptors'];
   readonly onPeerSocket?: OnPeerSocket | undefined;
   /** Undefined for an engine without the etcd API. */
   readonly watches?: { readonly progressIntervalMs: number };
@@ -124,7 +123,6 @@ export interface PrimaryBackupConfig extends NodeConfig {
   readonly viewService: string;
   readonly pingIntervalMs: number;
   readonly sessionParameters: SessionParameters;
-  readonly backupInterceptors: StartPrimaryBackupOptions['peerInterceptors'];
   readonly viewInterceptors?: StartPrimaryBackupOptions['viewInterceptors'];
 }
 
@@ -263,10 +261,7 @@ function joiner(options: Given<JoinClusterOptions>): Membership {
 }
 
 /** @throws OptionsError, or RangeError for an address */
-export function primaryBackupConfig({
-  peerInterceptors,
-  ...options
-}: Given<StartPrimaryBackupOptions>): PrimaryBackupConfig {
+export function primaryBackupConfig(options: Given<StartPrimaryBackupOptions>): PrimaryBackupConfig {
   if ('trail' in options && options.trail !== undefined)
     throw new OptionsError('primary-backup has no trail');
   const address = serverAddress(formatAddress(parseAddress(options.address)));
@@ -288,6 +283,5 @@ export function primaryBackupConfig({
     viewService: formatAddress(parseAddress(options.viewService)),
     pingIntervalMs: checkPositive('pingIntervalMs', options.pingIntervalMs ?? defaultPingIntervalMs),
     sessionParameters: options.sessionParameters ?? defaultSessionParameters,
-    backupInterceptors: peerInterceptors,
   };
 }

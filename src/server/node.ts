@@ -58,14 +58,10 @@ export class Node {
     private readonly clientServer: Server,
     readonly peerServer: Server,
   ) {
-    this.channels = new PeerChannels(
-      (peer) => config.peerInterceptors?.(peer),
-      tls.toPeerWith,
-      (peer, socket) => {
-        config.onPeerSocket?.(peer, socket);
-        peerServer.bytes.add(socket);
-      },
-    );
+    this.channels = new PeerChannels(tls.toPeerWith, (peer, socket) => {
+      config.onPeerSocket?.(peer, socket);
+      peerServer.bytes.add(socket);
+    });
     this.relay = config.relay && new Relay(config.relay.target, config.logger);
     this.#metricsServer.limitConnections(metricsConnections, () => undefined);
     limitConnections(config.listeners.clients && clientServer, peerServer, config.logger);
@@ -174,17 +170,15 @@ export class Node {
   ): Promise<{ readonly healths: Health[]; readonly allGroups: AllGroups | undefined }> {
     const { config, clientServer, peerServer, monitoring, tls } = this;
     const access = (this.#access = this.accessFor(backend));
-    const { listeners, dataDirectory, peerInterceptors } = config;
+    const { listeners, dataDirectory } = config;
     const channelTo = (address: string, id: number): Client =>
-      openPeerChannel(address, peerInterceptors?.(id), this.channels.tlsTo(id), (socket) =>
-        config.onPeerSocket?.(id, socket),
-      );
+      openPeerChannel(address, this.channels.tlsTo(id), (socket) => config.onPeerSocket?.(id, socket));
     const page = {
       peerServer,
       metricsServer: this.#metricsServer,
       dataDirectory,
       channelTo,
-      connectToGroup: groupConnector(() => peerInterceptors?.(0), tls.toPeers),
+      connectToGroup: groupConnector(tls.toPeers),
       offReason: config.isGatewayOff
         ? 'the gateway is disabled'
         : hasInterceptors(config)

@@ -91,7 +91,6 @@ const replicaNames: Names<Omit<SingleReplicaOptions, 'engine' | 'clusterId' | 's
   segmentBytes: true,
   historyLimitBytes: true,
   wrapDisk: true,
-  peerInterceptors: true,
 };
 
 export const founderNames: Names<StartReplicaOptions> = {
@@ -119,7 +118,6 @@ export const primaryBackupNames: Names<StartPrimaryBackupOptions> = {
   id: true,
   pingIntervalMs: true,
   sessionParameters: sessionNames,
-  peerInterceptors: true,
   viewInterceptors: true,
 };
 
@@ -132,5 +130,4 @@ export const standalonePeerNames: Names<StandalonePeerOptions> = {
   dataDirectory: true,
   onFailure: true,
   wrapDisk: true,
-  peerInterceptors: true,
 };

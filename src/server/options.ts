@@ -133,8 +133,6 @@ interface ReplicaProcessOptions extends NodeOptions, LoginOptions {
   readonly historyLimitBytes?: number;
   /** For tests: intercepts disk access. */
   readonly wrapDisk?: (disk: Disk) => Disk;
-  /** Interceptors for requests to each peer; 0 stands for the replicas of other groups. */
-  readonly peerInterceptors?: (peer: number) => readonly Interceptor[];
 }
 
 export interface StartPrimaryBackupOptions extends NodeOptions {
@@ -155,7 +153,6 @@ export interface StartPrimaryBackupOptions extends NodeOptions {
   readonly pingIntervalMs?: number;
   /** Must be equal on all servers. */
   readonly sessionParameters?: SessionParameters;
-  /** Interceptors for requests to other servers, and to the view service. */
-  readonly peerInterceptors?: (address: string) => readonly Interceptor[];
+  /** Interceptors for requests to the view service. */
   readonly viewInterceptors?: readonly Interceptor[];
 }

@@ -1,4 +1,4 @@
-import type { Client, Interceptor } from '@grpc/grpc-js';
+import type { Client } from '@grpc/grpc-js';
 import type { Socket } from 'node:net';
 import { GroupServiceService as groups } from '../../gen/synod/group/v1/group.js';
 import type { ConnectToGroup } from '../api/shards/links.js';
@@ -10,25 +10,18 @@ import type { OnSocket } from '../rpc/connect.js';
 import type { ConnectionTls } from '../tls/connect.js';
 
 /** Opens the channel to another replica. @param address the peer address @throws RangeError if it cannot be parsed */
-export const openPeerChannel = (
-  address: string,
-  interceptors: readonly Interceptor[] = [],
-  tls?: ConnectionTls,
-  onSocket?: OnSocket,
-): Client => openChannel(parseAddress(address), interceptors, tls, onSocket);
+export const openPeerChannel = (address: string, tls?: ConnectionTls, onSocket?: OnSocket): Client =>
+  openChannel(parseAddress(address), [], tls, onSocket);
 
 /** Further streams detect silence only by themselves, and later: pings to 1,000 groups would keep a core busy. */
 const pingedStreams = 64;
 
 /** Each stream to another group has its own channel, which would otherwise go on connecting to a replica that is gone. */
-export function groupConnector(
-  interceptors: () => readonly Interceptor[] | undefined,
-  tls: ConnectionTls | undefined,
-): ConnectToGroup {
+export function groupConnector(tls: ConnectionTls | undefined): ConnectToGroup {
   const channels = new Set<Client>();
   return (address) => (events) => {
     const open = channels.size < pingedStreams ? openChannel : openQuietChannel;
-    const channel = open(parseAddress(address), interceptors(), tls);
+    const channel = open(parseAddress(address), [], tls);
     channels.add(channel);
     const stream = streamTo(channel, groups.exchange, undefined)(events);
     const end = (error?: Error): void => {
@@ -59,7 +52,6 @@ export class PeerChannels {
   readonly #schemes = new Map<number, PeerScheme | undefined>();
 
   constructor(
-    private readonly interceptorsFor: (peer: number) => readonly Interceptor[] | undefined,
     private readonly tlsFor: TlsForScheme,
     private readonly onSocket: OnPeerSocket,
   ) {}
@@ -67,9 +59,7 @@ export class PeerChannels {
   /** Closes the channel to the former address of the peer. */
   open({ id, address, scheme }: Member): Client {
     this.#schemes.set(id, scheme);
-    const channel = openPeerChannel(address, this.interceptorsFor(id), this.tlsTo(id), (socket) =>
-      this.onSocket(id, socket),
-    );
+    const channel = openPeerChannel(address, this.tlsTo(id), (socket) => this.onSocket(id, socket));
     this.#channels.get(id)?.close();
     this.#channels.set(id, channel);
     return channel;

@@ -1,4 +1,4 @@
-import type { Client, Interceptor } from '@grpc/grpc-js';
+import type { Client } from '@grpc/grpc-js';
 import { realClock } from '../nodejs/clock.js';
 import { engineJournal, piggybackPeerRecords } from '../replica/directory/membership-store.js';
 import { recordedPeers } from '../replica/directory/peer-records.js';
@@ -34,8 +34,6 @@ export interface StandalonePeerOptions extends IncomingCallOptions, ExposureOpti
   readonly onFailure?: (error: unknown) => void;
   /** For tests: intercepts disk access. */
   readonly wrapDisk?: (disk: Disk) => Disk;
-  /** Interceptors for requests to each peer. */
-  readonly peerInterceptors?: (peer: number) => readonly Interceptor[];
 }
 
 /** A standalone peer that listens on its own address. */
@@ -101,9 +99,7 @@ export async function startStandalonePeer<Peer extends ClosablePeer>(
   const { directory } = storage;
   const registry = newRegistry(storage, members, me);
   const others = members.filter(({ id }) => id !== me);
-  const channels = new Map(
-    others.map(({ id, address }) => [id, openPeerChannel(address, options.peerInterceptors?.(id))]),
-  );
+  const channels = new Map(others.map(({ id, address }) => [id, openPeerChannel(address)]));
   const server = newServer();
   const close = async () => {
     peer?.close();

@@ -6,6 +6,8 @@ import { realClock } from '../nodejs/clock.js';
 import { memoryLimitBytes, usableHeapBytes } from '../nodejs/memory.js';
 import { realRandom } from '../nodejs/random.js';
 import { PrimaryBackupServer } from '../replica/primary-backup-server.js';
+import { parseAddress } from '../rpc/address.js';
+import { openChannel } from '../rpc/channel.js';
 import { MemoryPlan } from '../runtime/memory-plan.js';
 import { peerAddressBeside } from './addresses.js';
 import { primaryBackupConfig, type PrimaryBackupConfig } from './config.js';
@@ -38,7 +40,7 @@ export async function startPrimaryBackup(options: StartPrimaryBackupOptions): Pr
 export async function runPrimaryBackup(config: PrimaryBackupConfig): Promise<RunningReplica> {
   const { id, viewService, pingIntervalMs, logger, trace } = config;
   const node = await Node.open(config);
-  const viewChannel = openPeerChannel(viewService, config.viewInterceptors, node.tls.toViewService);
+  const viewChannel = openChannel(parseAddress(viewService), config.viewInterceptors, node.tls.toViewService);
   const replica = new PrimaryBackupServer({
     id,
     address: config.address,
@@ -82,8 +84,7 @@ export async function runPrimaryBackup(config: PrimaryBackupConfig): Promise<Run
 
 /** Opens the link to another server. @param server its name in views */
 function linkTo(server: string, config: PrimaryBackupConfig, { tls }: Node): BackupLink {
-  const open = (address: string): BackupLink =>
-    backupLink(openPeerChannel(address, config.backupInterceptors?.(server), tls.toPeers));
+  const open = (address: string): BackupLink => backupLink(openPeerChannel(address, tls.toPeers));
   const peerAddress = peerAddressBeside(server);
   if (peerAddress === undefined) return open(server);
   return isProtected(config) ? open(peerAddress) : eitherLink(open(peerAddress), () => open(server));

@@ -285,7 +285,6 @@ describe('replicas that receive impossible messages', () => {
       values: [anyBatch()],
       last: true,
       decidedEnd: end + 6,
-      acceptsSubmissions: true,
     };
     const ending = await exchange(
       1,

@@ -1,10 +1,11 @@
-import { Metadata, status, type Client } from '@grpc/grpc-js';
+import { status } from '@grpc/grpc-js';
 import { expect } from 'chai';
-import { EventEmitter } from 'node:events';
 import { OmniPaxosPeerServiceService as definition } from '../../gen/synod/omnipaxos/v1/omnipaxos.js';
 import { exchangeCodec } from '../../src/engines/omnipaxos/wire.js';
 import { replicaId } from '../../src/replicated-log/ids.js';
 import { PeerRefusal, type RefusalCause } from '../../src/replicated-log/peer-registry.js';
+import { clientCancelled } from '../../src/rpc/call-error.js';
+import type { ByteStreamEvents } from '../../src/rpc/call.js';
 import { connectionLimits } from '../../src/rpc/connect.js';
 import { freePorts } from '../support/free-ports.js';
 import { numbered, PeerStreams, sleep, statusOf, untilTrue, Wire } from '../support/peer-streams.js';
@@ -103,16 +104,21 @@ describe('peerDuplex and servePeerDuplex', () => {
     });
 
     it('ignore later events of the call', async () => {
-      const call = Object.assign(new EventEmitter(), { cancel: () => undefined, write: () => true });
-      const near = streams.dial({ makeBidiStreamRequest: () => call } as unknown as Client);
+      let events!: ByteStreamEvents;
+      const open = (_path: string, given: ByteStreamEvents) => {
+        events = given;
+        return { cancel: () => undefined, write: () => undefined };
+      };
+      const direct = { open, close: () => undefined };
+      const near = streams.dial(Object.assign(streams.channelTo(streams.port), { direct }));
       const frame = definition.exchange.responseSerialize(
         exchangeCodec.write(streams.serving.envelope(replicaId(1), [numbered(1)])),
       );
-      call.emit('data', frame);
+      events.onMessage(frame);
       near.stream.end();
-      call.emit('data', frame);
-      call.emit('status', { code: status.OK });
-      call.emit('error', { code: status.CANCELLED, details: '', metadata: new Metadata() });
+      events.onMessage(frame);
+      events.onEnd(undefined);
+      events.onEnd(clientCancelled());
       await sleep(1);
       expect([near.numbers, near.ends]).to.deep.equal([[1], []]);
     });

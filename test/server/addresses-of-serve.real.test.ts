@@ -62,7 +62,7 @@ describe('the peer address of synod serve', () => {
 
   it('leaves the port 100 below to the member that has it, and reports the health for clients', async () => {
     expect(await serve(`1=${own},2=${below}`)).to.equal(own);
-    const channel = openPeerChannel(own, [], undefined);
+    const channel = openPeerChannel(own);
     const healthOf = async (service: string) =>
       (await unaryCall(channel, HealthService.check)({ service }, { timeoutMs: hangLimitMs })).status;
     try {

@@ -103,7 +103,7 @@ async function expectOffered(
       : [],
   );
   expect(methods.map(({ service }) => service)).to.include.members([...services]);
-  const channel = openPeerChannel(address, [], tls);
+  const channel = openPeerChannel(address, tls);
   try {
     const served: string[] = [];
     for (const { service, name } of methods)

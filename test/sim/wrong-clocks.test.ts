@@ -44,7 +44,8 @@ describe('a new call that states a correct start', () => {
       const wrong = root.machines[0]!;
       const errorMs = (4 / 3) * limits.ageMs;
       wrong.wallClockErrorMs = errorMs;
-      const [ofWrong, ofRight] = [new Set<string>(), new Set<string>()];
+      const ofWrong = new Set<string>();
+      const ofRight = new Set<string>();
       for (const endMs = world.nowMs + 2 * errorMs; world.nowMs < endMs; await control.pass(200)) {
         ofWrong.add(await world.append('k', world.name(`ahead-${world.nowMs}`, errorMs), root, wrong));
         ofRight.add(await world.append('k', world.name(`right-${world.nowMs}`)));
