@@ -1,6 +1,7 @@
 import type { EngineName } from '../../../src/replica/engine/engine.js';
 import { Nemesis } from './nemesis.js';
 import { operate } from './operator.js';
+import { SeatProcess } from './seat-process.js';
 import { World } from './world.js';
 
 const operatorIntervalMs = 4000;
@@ -34,7 +35,14 @@ async function recover(world: World, nemesis: Nemesis): Promise<void> {
  */
 export async function simulateSeats(engine: EngineName, seed: number, onNote?: (line: string) => void) {
   const roster = seed % 5 === 0 ? 5 : 3;
-  const world = new World({ engine, seed, followsRoster: seed % 3 !== 0, roster, onNote });
+  const world = new World({
+    engine,
+    seed,
+    followsRoster: seed % 3 !== 0,
+    roster,
+    onNote,
+    newProcess: (...parts) => new SeatProcess(...parts),
+  });
   const nemesis = new Nemesis(world);
   const random = world.simulation.randomFor('plan');
   await nemesis.rage(random.between(2000, 10_000), 'any');

@@ -2,13 +2,20 @@ import { DirectoryMismatch, identityFile } from '../../../src/replica/directory/
 import type { EngineName } from '../../../src/replica/engine/engine.js';
 import { ForeignCluster, RemovedFromCluster } from '../../../src/replica/membership/admission.js';
 import type { JoinedCluster } from '../../../src/replica/membership/operations.js';
+import type { SeatKeeper } from '../../../src/replica/membership/seat-keeper.js';
+import type { SeatLobby } from '../../../src/replica/membership/seat-start.js';
 import type { Survey } from '../../../src/replica/membership/seats.js';
 import { isSettled, latestEpoch } from '../../../src/replicated-log/membership.js';
 import { Cancellation } from '../../../src/runtime/cancellation.js';
 import { errorMessage } from '../../../src/runtime/errors.js';
 import type { Random } from '../../../src/runtime/random.js';
-import { newSimulatedEngine, type SimulatedEngine } from '../../../src/sim/clusters/simulated-engine.js';
+import {
+  newSimulatedEngine,
+  type SimulatedEngine,
+  type SimulatedReplica,
+} from '../../../src/sim/clusters/simulated-engine.js';
 import { Machine } from '../../../src/sim/core/machine.js';
+import type { SimulatedProcess } from '../../../src/sim/core/process.js';
 import { Simulation } from '../../../src/sim/core/simulation.js';
 import { Voters } from '../../../src/sim/monitors/voters.js';
 import { remoteCall } from '../../../src/sim/network/calls.js';
@@ -17,7 +24,6 @@ import { reliable } from '../bare-simulation.js';
 import { changeDistanceSlots, key, wordsOf, type Archive } from './archive.js';
 import { JoinFailure } from './joining.js';
 import { Ledger } from './ledger.js';
-import { SeatProcess } from './seat-process.js';
 
 /** The moments at which a fault is aimed. */
 export const steps = [
@@ -29,6 +35,16 @@ export const steps = [
   'a change of the voters',
 ] as const;
 export type Step = (typeof steps)[number];
+
+/** What the others see of a `SeatProcess`. */
+export interface RunningSeat {
+  readonly process: SimulatedProcess;
+  readonly lobby: SeatLobby | undefined;
+  readonly open: (SimulatedReplica & { readonly keeper: SeatKeeper }) | undefined;
+  readonly complaint: string;
+  isFounder: boolean;
+  run(): Promise<void>;
+}
 
 /** An address of `--peers`, with all that outlasts its processes. */
 export class Seat {
@@ -44,7 +60,7 @@ export class Seat {
   downUntilMs = 0;
   /** The error with which a process has refused the data directory. */
   refusal = '';
-  latest: SeatProcess | undefined;
+  latest: RunningSeat | undefined;
 
   constructor(readonly machine: Machine) {}
 
@@ -52,7 +68,7 @@ export class Seat {
     return this.machine.host;
   }
 
-  get running(): SeatProcess | undefined {
+  get running(): RunningSeat | undefined {
     return this.latest?.process === this.machine.process ? this.latest : undefined;
   }
 
@@ -87,6 +103,7 @@ export interface WorldOptions {
   /** True as with Helm, and false as with systemd. */
   readonly followsRoster: boolean;
   readonly roster: number;
+  readonly newProcess: (world: World, seat: Seat, process: SimulatedProcess) => RunningSeat;
   readonly onNote?: ((line: string) => void) | undefined;
 }
 
@@ -198,7 +215,7 @@ export class World {
     });
   }
 
-  onFounding(seat: Seat, process: SeatProcess): void {
+  onFounding(seat: Seat, process: RunningSeat): void {
     const rival = this.seats
       .slice(0, this.leastRoster)
       .find(
@@ -271,7 +288,7 @@ export class World {
       const { machine, running } = seat;
       if (!this.inUse.includes(seat)) running?.process.after(0, () => void this.#stop(seat, running));
       else if (running === undefined && this.nowMs >= seat.downUntilMs && this.#random.below(2) === 0) {
-        const started = new SeatProcess(this, seat, machine.startProcess());
+        const started = this.options.newProcess(this, seat, machine.startProcess());
         seat.latest = started;
         started.process.after(0, () => void started.run());
       }
@@ -279,7 +296,7 @@ export class World {
     this.after(supervisionMs, () => this.#supervise());
   }
 
-  async #stop(seat: Seat, { open, process }: SeatProcess): Promise<void> {
+  async #stop(seat: Seat, { open, process }: RunningSeat): Promise<void> {
     if (await open?.keeper.prepareStop()) return;
     this.note(`${seat.address} may stop`);
     // The hook and the signal take a moment, in which a replica can learn of its removal.
