@@ -1,9 +1,9 @@
 import { InvalidArgumentError, Option, type Command } from 'commander';
-import type { AnyEngineName, EngineName } from '../replica/engine/engine.js';
+import type { EngineName } from '../replica/engine/engine.js';
 import { formatAddress, parseAddress, splitEndpoint, withoutScheme } from '../rpc/address.js';
 import { errorMessage } from '../runtime/errors.js';
-import { defaultEngine } from '../bootstrap/defaults.js';
 import type { MemberOption } from '../bootstrap/members.js';
+import { settings } from '../bootstrap/settings.js';
 import { wrongUsage } from './errors.js';
 import { formatDuration, parseDuration } from './format.js';
 
@@ -12,7 +12,7 @@ export const logLevels = ['trace', 'debug', 'info', 'warn', 'error', 'silent'] a
 export type LogLevel = (typeof logLevels)[number];
 
 export const votingEngines = ['paxos', 'omnipaxos'] as const satisfies readonly EngineName[];
-export const anyEngines = [...votingEngines, 'primary-backup'] as const satisfies readonly AnyEngineName[];
+export const anyEngines = settings.engine.value.choices;
 
 /** The choice of `sim --engine` that runs each engine in turn. */
 export const allEngines = 'all';
@@ -109,7 +109,7 @@ export function parsePeers(text: string): MemberOption[] {
 }
 
 /** @throws RangeError */
-function parseFile(text: string): string {
+export function parseFile(text: string): string {
   if (text !== '') return text;
   throw new RangeError('Expected the path of a file');
 }
@@ -132,13 +132,6 @@ export const durationOption = (flag: string, description: string, defaultMs: num
 
 export const dataDirOption = (description: string): Option =>
   valueOption('--data-dir <directory>', description, parseDirectory);
-
-export const serviceAccountOption = (): Option =>
-  valueOption(
-    '--service-account-dir <directory>',
-    'Kubernetes: the credentials of the pod',
-    parseDirectory,
-  ).default('/var/run/secrets/kubernetes.io/serviceaccount');
 
 export const forceOption = (): Option => new Option('--force', 'overwrite an existing file');
 
@@ -201,12 +194,6 @@ export const connectionOptions = (timeoutMs: number): Option[] => [
 export const defaultTimeoutMs = 5000;
 
 export const clientOptions = (): Option[] => [...connectionOptions(defaultTimeoutMs), logLevelOption('warn')];
-
-/** Undefined if absent: an existing data directory knows its engine. */
-export const engineOption = (): Option =>
-  new Option('--engine <engine>', 'replication engine; an existing data directory keeps its engine')
-    .default(undefined, defaultEngine)
-    .choices(anyEngines);
 
 export const replicasOption = (description: string): Option =>
   valueOption('--replicas <count>', description, integer(1, replicaCountLimit));

@@ -12,7 +12,7 @@ import type { ProtectionGaps } from '../state/protection.js';
 import { BcryptPasswords } from './bcrypt.js';
 import type { NodeConfig } from './config.js';
 import { bcryptCosts, defaultTokenTtlMs } from '../bootstrap/defaults.js';
-import { checkPositive, OptionsError } from '../bootstrap/members.js';
+import { OptionsError } from '../bootstrap/members.js';
 
 export type AccessFor = (replica: ServiceBackend) => AccessControl;
 
@@ -57,7 +57,7 @@ export const protectionGapsOf = (config: NodeConfig): ProtectionGaps => ({
 /** Reads the files that access control needs, before the replica exists. @throws AccessFileError, OptionsError */
 export async function openAccess(config: NodeConfig): Promise<AccessFor> {
   const { access, logger, authToken = 'simple', bcryptCost = bcryptCosts.usual } = config;
-  const ttlMs = checkPositive('authTokenTtlMs', config.authTokenTtlMs ?? defaultTokenTtlMs);
+  const ttlMs = config.authTokenTtlMs ?? defaultTokenTtlMs;
   const { lowest, highest } = bcryptCosts;
   if (!Number.isInteger(bcryptCost) || bcryptCost < lowest || bcryptCost > highest)
     throw new OptionsError(`the cost of bcrypt must be from ${lowest} to ${highest}, not ${bcryptCost}`);

@@ -36,6 +36,7 @@ import type {
 } from './options.js';
 import type { OnPeerSocket } from './peer-channel.js';
 import type { RelayConfig } from './relay.js';
+import { checkQuantities } from './setting-options.js';
 import type { ClusterOptions, DirectoryOptions } from './storage.js';
 import type { EtcdTrust } from './tls.js';
 import { checkTrail, type TrailOptions } from './trail.js';
@@ -165,12 +166,7 @@ function checkBackups(options: BackupOptions, dataDirectory: string | undefined)
     throw new OptionsError(`the backup directory ${directory} must be outside the data directory`);
   if (!Number.isInteger(keep) || keep < 1)
     throw new OptionsError(`backups.keep must be a whole number from 1, not ${keep}`);
-  return {
-    directory,
-    intervalMs: checkPositive('backups.intervalMs', intervalMs),
-    keep,
-    archive: options.archive === true,
-  };
+  return { directory, intervalMs, keep, archive: options.archive === true };
 }
 
 const optionalAddress = (text: string | undefined): Address | undefined =>
@@ -184,7 +180,7 @@ export function replicaConfig(
   const { cluster, peerAddress } = 'join' in options ? joiner(options) : founder(options);
   const peers = optionalAddress(options.peerListen) ?? peerAddress;
   const listen = optionalAddress(options.listen);
-  return {
+  const config: ReplicaConfig = {
     ...options,
     ...nodeDefaults(options),
     listeners: planListeners({ listen, peers, fallback: defaultListen(peers, peerAddress) }, options),
@@ -200,37 +196,29 @@ export function replicaConfig(
       bytes: options.maxRequestBytes ?? defaultRequestLimits.bytes,
       operations: options.maxTxnOps ?? defaultRequestLimits.operations,
     }),
-    watches: {
-      progressIntervalMs: checkPositive(
-        'watchProgressIntervalMs',
-        options.watchProgressIntervalMs ?? defaultWatchProgressIntervalMs,
-      ),
-    },
+    watches: { progressIntervalMs: options.watchProgressIntervalMs ?? defaultWatchProgressIntervalMs },
     settings: {
       helloIntervalMs: checkPositive('helloIntervalMs', options.helloIntervalMs ?? 500),
-      electionTimeoutMs: checkPositive(
-        'electionTimeoutMs',
-        options.electionTimeoutMs ?? defaultElectionTimeoutMs,
-      ),
+      electionTimeoutMs: options.electionTimeoutMs ?? defaultElectionTimeoutMs,
       rebuild: options.rebuild ?? false,
       keepCluster: options.keepCluster ?? false,
       // Tests and development start many lone replicas, and should not wait.
       listensFirst: !isLoopback(peerAddress),
       holdStateVersion: options.holdStateVersion ?? false,
       reads: options.reads ?? 'barrier',
-      stateMemoryBytes: checkPositive(
-        'stateMemoryBytes',
-        options.stateMemoryBytes ?? fittingStateMemoryBytes(),
-      ),
+      stateMemoryBytes: options.stateMemoryBytes ?? fittingStateMemoryBytes(),
       ...(options.historyLimitBytes !== undefined && {
         overrides: { usedHistoryLimitBytes: checkPositive('historyLimitBytes', options.historyLimitBytes) },
       }),
       logLimits: {
-        slots: checkPositive('logLimitSlots', options.logLimitSlots ?? defaultLogLimits.slots),
-        bytes: checkPositive('logLimitBytes', options.logLimitBytes ?? defaultLogLimits.bytes),
+        slots: options.logLimitSlots ?? defaultLogLimits.slots,
+        bytes: options.logLimitBytes ?? defaultLogLimits.bytes,
       },
     },
   };
+  // This comes last, because the errors above name narrower limits.
+  checkQuantities(options);
+  return config;
 }
 
 type Membership = Pick<ReplicaConfig, 'cluster' | 'peerAddress'>;
@@ -271,6 +259,7 @@ export function primaryBackupConfig(options: Given<StartPrimaryBackupOptions>): 
       'with an access file, primary-backup needs --peer-tls-cert, --peer-tls-key and --peer-tls-ca (synod certs issues them), ' +
         'because otherwise any server that calls the view service gets all data as the backup',
     );
+  checkQuantities(options);
   return {
     ...options,
     ...nodeDefaults(options),
@@ -281,7 +270,7 @@ export function primaryBackupConfig(options: Given<StartPrimaryBackupOptions>): 
     address,
     peerAddress: listeners.shared ? (peerAddressBeside(address) ?? address) : peerAddressOf(address),
     viewService: formatAddress(parseAddress(options.viewService)),
-    pingIntervalMs: checkPositive('pingIntervalMs', options.pingIntervalMs ?? defaultPingIntervalMs),
+    pingIntervalMs: options.pingIntervalMs ?? defaultPingIntervalMs,
     sessionParameters: options.sessionParameters ?? defaultSessionParameters,
   };
 }

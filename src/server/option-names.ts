@@ -2,7 +2,6 @@
  * Rejects the options that a server would ignore. Callers without TypeScript can misspell one, and would get a server without its data
  * directory or its access file. The types make each list complete.
  */
-import type { BackupOptions } from '../backup/schedule.js';
 import { OptionsError } from '../bootstrap/members.js';
 import type { SessionParameters } from '../state/limits.js';
 import type { IncomingCallOptions } from './interceptors/option.js';
@@ -14,9 +13,9 @@ import type {
   StartPrimaryBackupOptions,
   StartReplicaOptions,
 } from './options.js';
+import { optionNamesOf, type SettingOption } from './setting-options.js';
 import type { StandalonePeerOptions } from './standalone-peer.js';
 import type { ServerTls } from './tls.js';
-import type { TrailOptions } from './trail.js';
 
 /** An option that is an object has the names of its own options. */
 interface NameTree {
@@ -50,12 +49,10 @@ const sessionNames: Names<SessionParameters> = {
   sequenceWindow: true,
 };
 
-const nodeNames: Names<NodeOptions> = {
+const nodeNames: Names<Omit<NodeOptions, SettingOption>> = {
   ...incomingCallNames,
   tls: tlsNames,
   peerTls: tlsNames,
-  access: true,
-  insecure: true,
   roundTimeoutMs: true,
   tracing: { endpoint: true, ratio: true } satisfies Names<TracingOptions>,
   logger: true,
@@ -65,29 +62,9 @@ const nodeNames: Names<NodeOptions> = {
 
 const replicaNames: Names<Omit<SingleReplicaOptions, 'engine' | 'clusterId' | 'sessionParameters'>> = {
   ...nodeNames,
-  authToken: true,
-  authTokenTtlMs: true,
-  bcryptCost: true,
-  backups: { directory: true, intervalMs: true, keep: true, archive: true } satisfies Names<BackupOptions>,
-  trail: { directory: true, maxBytes: true, maxAgeMs: true } satisfies Names<TrailOptions>,
-  peerListen: true,
-  listen: true,
-  advertise: true,
+  ...optionNamesOf('voting'),
   helloIntervalMs: true,
-  electionTimeoutMs: true,
   dataDirectory: true,
-  rebuild: true,
-  keepCluster: true,
-  holdStateVersion: true,
-  quotaBytes: true,
-  keepHistory: true,
-  stateMemoryBytes: true,
-  maxRequestBytes: true,
-  maxTxnOps: true,
-  logLimitSlots: true,
-  logLimitBytes: true,
-  watchProgressIntervalMs: true,
-  reads: true,
   segmentBytes: true,
   historyLimitBytes: true,
   wrapDisk: true,
@@ -111,12 +88,8 @@ export const joinerNames: Names<JoinClusterOptions> = {
 
 export const primaryBackupNames: Names<StartPrimaryBackupOptions> = {
   ...nodeNames,
-  address: true,
-  listen: true,
-  peerListen: true,
-  viewService: true,
+  ...optionNamesOf('primary-backup'),
   id: true,
-  pingIntervalMs: true,
   sessionParameters: sessionNames,
   viewInterceptors: true,
 };

@@ -1,6 +1,6 @@
 import { resolve } from 'node:path';
 import { defaultTrailBytes, leastTrailBytes } from '../bootstrap/defaults.js';
-import { checkPositive, OptionsError } from '../bootstrap/members.js';
+import { OptionsError } from '../bootstrap/members.js';
 
 /** The audit trail; see docs/operate/trail.md. */
 export interface TrailOptions {
@@ -27,6 +27,5 @@ export function checkTrail(options: TrailOptions, dataDirectory: string | undefi
     throw new OptionsError(
       `the size of the trail must be at least ${leastTrailBytes} bytes, not ${maxBytes}`,
     );
-  if (maxAgeMs !== undefined) checkPositive('trail.maxAgeMs', maxAgeMs);
   return { directory, maxBytes, maxAgeMs };
 }

@@ -1,8 +1,10 @@
 import { expect } from 'chai';
 import { parseTime } from '../../src/cli/archive/time.js';
 import { formatDuration, parseDuration } from '../../src/cli/format.js';
-import { parseBackupInterval } from '../../src/cli/serve/flags.js';
+import { parserOf } from '../../src/cli/serve/flags.js';
 import { parseRetention } from '../../src/cli/serve/retention.js';
+
+const parseBackupInterval = parserOf('backupInterval')!;
 
 describe('Durations on the command line', () => {
   it('are milliseconds, seconds or minutes', () => {

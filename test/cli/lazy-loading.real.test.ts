@@ -24,7 +24,12 @@ function staticImportsOf(file: string): string[] {
 
 /** Code of servers and simulations, except for constants. */
 const serverCode = /^(?:server|bootstrap|replica|engines|storage|sim)\//;
-const constants = ['bootstrap/build-info.js', 'bootstrap/defaults.js', 'sim/defaults.js'];
+const constants = [
+  'bootstrap/build-info.js',
+  'bootstrap/defaults.js',
+  'bootstrap/settings.js',
+  'sim/defaults.js',
+];
 const serverFiles = (files: readonly string[]): string[] =>
   files.filter((file) => serverCode.test(file) && !constants.includes(file));
 

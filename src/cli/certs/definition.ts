@@ -1,15 +1,9 @@
 import { Argument, Option } from 'commander';
 import { isIP } from 'node:net';
 import { withoutFinalDot } from '../../tls/host-name.js';
-import {
-  integer,
-  jsonOption,
-  valueOption,
-  parseDirectory,
-  serviceAccountOption,
-  withUsageError,
-} from '../flags.js';
+import { integer, jsonOption, valueOption, parseDirectory, withUsageError } from '../flags.js';
 import type { CommandDefinition } from '../parser.js';
+import { settingOption } from '../serve/flags.js';
 
 const defaultNames = ['peer', 'server', 'client'];
 const defaultDays = 365;
@@ -55,7 +49,7 @@ export const certsDefinition = (): CommandDefinition => ({
       '--secrets <prefix>',
       'Kubernetes: create the Secrets PREFIX-ca and PREFIX-NAME that are missing, by way of the empty directory',
     ),
-    serviceAccountOption(),
+    settingOption('serviceAccountDir'),
     jsonOption(),
   ],
   notes: `

@@ -1,13 +1,14 @@
 import type { Command } from 'commander';
 import { randomBytes } from 'node:crypto';
-import type { AnyEngineName, EngineName } from '../../replica/engine/engine.js';
+import type { EngineName } from '../../replica/engine/engine.js';
 import type { ClientCredentials } from '../../rpc/client-channel.js';
 import { peerPortOffset } from '../../server/addresses.js';
 import { defaultEngine } from '../../bootstrap/defaults.js';
 import { checkEngineFlags, givenFlags } from '../engine-flags.js';
 import { CommandFailure, exitCodes, wrongUsage, type ExitCode } from '../errors.js';
-import { loopbackAddresses, type LogLevel } from '../flags.js';
+import { loopbackAddresses } from '../flags.js';
 import { policyCommand } from '../member/commands.js';
+import type { ServeFlags } from '../serve/flags.js';
 import { readyLine, replicaLine, viewServiceLine } from '../serve/startup-lines.js';
 import { compactionPolicyOf, type RetentionFlags } from '../serve/retention.js';
 import { whenAborted, type Terminal } from '../terminal.js';
@@ -18,22 +19,17 @@ import { replicaExitMessage, viewServiceExitMessage } from './messages.js';
 import { serveDevPage } from './page/serve.js';
 import { issueDevCertificates, primaryBackupPlan, votingPlan, type DevPlan, type DevTls } from './plan.js';
 
-export interface DevFlags extends RetentionFlags {
+type SharedFlag = 'engine' | 'electionTimeout' | 'pingInterval' | 'inMemory' | 'access' | 'logLevel';
+
+export interface DevFlags extends RetentionFlags, Pick<ServeFlags, SharedFlag> {
   readonly replicas: number;
   readonly spares: number;
   readonly groups: number;
-  /** Default: that of the data directory. */
-  readonly engine?: AnyEngineName;
-  readonly electionTimeout: number;
-  readonly pingInterval: number;
   readonly deadPings: number;
   readonly port: number;
   readonly dataDir: string;
-  readonly inMemory?: boolean;
   readonly rebuild?: number;
   readonly tls?: boolean;
-  readonly access?: string;
-  readonly logLevel: LogLevel;
 }
 
 /**

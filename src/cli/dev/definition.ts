@@ -1,9 +1,9 @@
 import { Option } from 'commander';
+import { settings } from '../../bootstrap/settings.js';
 import {
   dataDirOption,
   defaultDirectory,
   defaultReplicaCount,
-  engineOption,
   fileOption,
   integer,
   logLevelOption,
@@ -14,14 +14,7 @@ import {
 } from '../flags.js';
 import type { CommandDefinition } from '../parser.js';
 import { guarantees } from '../serve/definition.js';
-import {
-  deadPingsOption,
-  electionTimeoutOption,
-  inMemoryOption,
-  pingIntervalOption,
-  primaryBackupGroup,
-  retentionOptions,
-} from '../serve/flags.js';
+import { pingOptions, settingOption } from '../serve/flags.js';
 
 export const devDefinition = (): CommandDefinition => ({
   name: 'dev',
@@ -38,11 +31,11 @@ export const devDefinition = (): CommandDefinition => ({
       'number of groups of replicas, among which the keys are divided',
       integer(1, 9),
     ).default(1),
-    engineOption(),
-    electionTimeoutOption(),
+    settingOption('engine'),
+    settingOption('electionTimeout'),
     portOption('client port of the first replica; the others use consecutive ports'),
     dataDirOption('directory for the data of all replicas').default(defaultDirectory).conflicts('inMemory'),
-    inMemoryOption(),
+    settingOption('inMemory'),
     new Option('--tls', 'encrypt and authenticate all connections, with certificates in the data directory'),
     fileOption('--access', 'file of users and their permissions, for all replicas').conflicts([
       'spares',
@@ -53,9 +46,10 @@ export const devDefinition = (): CommandDefinition => ({
       'start this replica with a quarantined data directory: keep its votes and fetch the state from peers',
       parseId,
     ).conflicts('inMemory'),
-    ...retentionOptions(),
+    settingOption('autoCompactionRetention'),
+    settingOption('autoCompactionMode'),
     logLevelOption('info'),
-    ...primaryBackupGroup(pingIntervalOption(), deadPingsOption()),
+    ...pingOptions().map((option) => option.helpGroup(settings.pingInterval.heading)),
   ],
   notes: guarantees(
     'Replicas that exit are restarted. With --in-memory they are not, and Ctrl-C discards all data.',

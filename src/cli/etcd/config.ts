@@ -8,23 +8,19 @@ import { checkedListing } from '../../replica/membership/handshake-wire.js';
 import type { MemberListing } from '../../replica/membership/handshake.js';
 import { formatAddress, isLoopback, isWildcard, parseAddress } from '../../rpc/address.js';
 import type { KeepAlive } from '../../rpc/keep-alive.js';
-import type { BackupOptions } from '../../backup/schedule.js';
 import { replicaConfig, type FurtherListener, type ReplicaConfig } from '../../server/config.js';
-import {
-  bcryptCosts,
-  defaultBackups,
-  highestRequestLimits,
-  lowestRequestLimits,
-} from '../../bootstrap/defaults.js';
+import { bcryptCosts, highestRequestLimits, lowestRequestLimits } from '../../bootstrap/defaults.js';
 import { findState } from '../../bootstrap/layout.js';
 import { addressOfUrl, type Given } from '../../bootstrap/members.js';
 import type { JoinClusterOptions, StartReplicaOptions } from '../../server/options.js';
 import type { RelayConfig } from '../../server/relay.js';
-import type { TrailOptions } from '../../server/trail.js';
+import { optionsOf } from '../../server/setting-options.js';
+import { flagNameOf, settingOf, type SettingName } from '../../bootstrap/settings.js';
 import { wrongUsage } from '../errors.js';
 import { integer } from '../flags.js';
-import { parseBackupInterval, parseTrailAge, parseTrailBytes } from '../serve/flags.js';
+import { parserOf } from '../serve/flags.js';
 import { parseRetention } from '../serve/retention.js';
+import { ownSettings } from './flag-table.js';
 import {
   advertisedAddress,
   clusterTokenOf,
@@ -87,32 +83,28 @@ function compactionOf(settings: Settings): CompactionPolicy | undefined {
   });
 }
 
-function backupsOf(settings: Settings): BackupOptions | undefined {
-  const directory = settings.text('backup-dir');
-  const intervalMs = settings.parsed('backup-interval', parseBackupInterval);
-  const keep = settings.parsed('backup-keep', integer(1));
-  const archive = settings.isOn('backup-archive');
-  if (directory !== undefined)
-    return {
-      directory,
-      archive,
-      intervalMs: intervalMs ?? defaultBackups.intervalMs,
-      keep: keep ?? defaultBackups.keep,
-    };
-  if (archive) throw wrongUsage('--backup-archive requires --backup-dir');
-  if ((intervalMs ?? keep) !== undefined)
-    throw wrongUsage('--backup-interval and --backup-keep require --backup-dir');
-  return undefined;
+/** Reads the flags that are those of `synod serve`. A switch that is off counts as absent. */
+function ownOptionsOf(settings: Settings) {
+  const flags: Partial<Record<SettingName, unknown>> = {};
+  for (const name of ownSettings) {
+    const parse = parserOf(name);
+    if (parse !== undefined) flags[name] = settings.parsed(flagNameOf(name), parse);
+    else if (settings.isOn(flagNameOf(name))) flags[name] = true;
+  }
+  for (const name of ownSettings.toReversed()) {
+    const { needs = name } = settingOf(name);
+    if (flags[name] !== undefined && flags[needs] === undefined) throw wrongUsage(needText(name, needs));
+  }
+  return optionsOf('voting', flags);
 }
 
-function trailOf(settings: Settings): TrailOptions | undefined {
-  const directory = settings.text('trail-dir');
-  const maxBytes = settings.parsed('trail-max-bytes', parseTrailBytes);
-  const maxAgeMs = settings.parsed('trail-max-age', parseTrailAge);
-  if (directory !== undefined) return { directory, maxBytes, maxAgeMs };
-  if ((maxBytes ?? maxAgeMs) !== undefined)
-    throw wrongUsage('--trail-max-bytes and --trail-max-age require --trail-dir');
-  return undefined;
+/** Names a switch alone, and the flags with values together. */
+function needText(name: SettingName, needs: SettingName): string {
+  const isDetail = (other: SettingName) =>
+    other !== needs && settingOf(other).needs === needs && parserOf(other);
+  const names = parserOf(name) === undefined ? [name] : ownSettings.filter(isDetail);
+  const list = names.map((each) => `--${flagNameOf(each)}`).join(' and ');
+  return `${list} ${names.length === 1 ? 'requires' : 'require'} --${flagNameOf(needs)}`;
 }
 
 function relayOf(settings: Settings): RelayConfig | undefined {
@@ -187,12 +179,8 @@ function tuningOf(settings: Settings): Given<Omit<JoinClusterOptions, 'join' | '
         : replace('bcrypt-cost', usual, `the default applies: ${usual}`);
     }),
     keepHistory: true,
-    holdStateVersion: settings.isOn('hold-state-version'),
-    rebuild: settings.isOn('rebuild'),
+    ...ownOptionsOf(settings),
     keepCluster: settings.isOn('keep-cluster') || settings.isOn('force-new-cluster'),
-    backups: backupsOf(settings),
-    trail: trailOf(settings),
-    access: settings.text('access'),
   };
 }
 

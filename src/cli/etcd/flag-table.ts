@@ -1,8 +1,14 @@
 // The flags of etcd 3.4 to 3.7, by what Synod does with them. docs/reference/commands.md has the same lists.
 
+import { flagNameOf, settingNames, settingOf } from '../../bootstrap/settings.js';
+
 const words = (text: string): ReadonlySet<string> => new Set(text.trim().split(/\s+/));
 
-/** Those of the last two lines are Synod's own. */
+/** The settings of `synod serve` that `synod etcd` takes too. */
+export const ownSettings = settingNames.filter((name) => settingOf(name).extendsEtcd);
+const ownSwitches = ownSettings.filter((name) => settingOf(name).value === undefined);
+
+/** Those of the last line are Synod's own. */
 export const mappedFlags = words(`
   config-file version name data-dir initial-cluster initial-cluster-state initial-cluster-token
   listen-client-urls listen-client-http-urls advertise-client-urls listen-peer-urls
@@ -13,8 +19,7 @@ export const mappedFlags = words(`
   auto-compaction-mode auto-compaction-retention quota-backend-bytes max-request-bytes max-txn-ops
   auth-token auth-token-ttl bcrypt-cost log-level enable-grpc-gateway force-new-cluster
   grpc-keepalive-interval grpc-keepalive-timeout
-  backup-dir backup-interval backup-keep backup-archive hold-state-version rebuild keep-cluster
-  access relay-listen relay-to trail-dir trail-max-bytes trail-max-age`);
+  relay-listen relay-to ${ownSettings.map(flagNameOf).join(' ')}`);
 
 /** etcd accepts these flags of its first versions as switches, and ignores them. */
 const obsoleteFlags = words(`
@@ -103,8 +108,9 @@ export const refusedFlags: ReadonlyMap<string, string> = new Map([
 ]);
 
 const switches = words(`
-  version client-cert-auth peer-client-cert-auth backup-archive hold-state-version rebuild force-new-cluster auto-tls
-  peer-auto-tls unsafe-no-fsync memory-mlock pre-vote initial-election-tick-advance strict-reconfig-check debug keep-cluster`);
+  version client-cert-auth peer-client-cert-auth force-new-cluster auto-tls
+  peer-auto-tls unsafe-no-fsync memory-mlock pre-vote initial-election-tick-advance strict-reconfig-check debug
+  ${ownSwitches.map(flagNameOf).join(' ')}`);
 
 /** Whether a flag never takes the next argument as its value. */
 export const isSwitch = (name: string): boolean =>

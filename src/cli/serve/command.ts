@@ -1,4 +1,4 @@
-import type { AnyEngineName, EngineName } from '../../replica/engine/engine.js';
+import type { EngineName } from '../../replica/engine/engine.js';
 import { formatAddress, isWildcard, parseAddress, type Address } from '../../rpc/address.js';
 import { clientAddressOf, peerAddressOf, reachableAddress } from '../../server/addresses.js';
 import {
@@ -12,73 +12,25 @@ import { plainListeners } from '../../server/listeners.js';
 import { defaultEngine } from '../../bootstrap/defaults.js';
 import { OptionsError, type MemberOption } from '../../bootstrap/members.js';
 import type { RunningReplica } from '../../server/services/client-services.js';
+import { optionsOf } from '../../server/setting-options.js';
+import { settingNames, settingOf } from '../../bootstrap/settings.js';
 import { runReplica } from '../../server/start-replica.js';
 import type { ExitCode } from '../errors.js';
 import { checkEngineFlags, requireOption, type GivenFlags } from '../engine-flags.js';
 import { pinoLogger } from '../logger.js';
 import type { Terminal } from '../terminal.js';
-import { parseEndpoint, type LogLevel } from '../flags.js';
+import { parseEndpoint } from '../flags.js';
 import { startFailure } from './failure.js';
-import type { ReadPath } from './flags.js';
+import { usageOf, type ServeFlags } from './flags.js';
 import { linkSwitch } from './link-switch.js';
 import { compactionPolicyOf, type RetentionFlags } from './retention.js';
 import { runServer, type ServerDefinition } from './run-server.js';
-import { checkExposure, peerTls, serverTls, type PeerTlsFlags, type ServerTlsFlags } from './security.js';
+import { checkExposure, peerTls, serverTls } from './security.js';
 import { replicaLine, serverLine } from './startup-lines.js';
-import { seatOf, type SeatFlags } from './seat.js';
+import { seatOf } from './seat.js';
 import { replicaReadiness, seatReadiness, waitingReadiness } from './systemd.js';
 import { SeatStart } from '../../server/seats/start.js';
 import { waitForCertificates } from '../../server/tls.js';
-
-export interface ServeFlags extends ServerTlsFlags, PeerTlsFlags, RetentionFlags, SeatFlags {
-  readonly config?: string;
-  /** Required, like `peers`, unless the engine is primary/backup. */
-  readonly id?: number;
-  readonly peers?: readonly MemberOption[];
-  /** Replaces `id` and `peers`. */
-  readonly join?: readonly string[];
-  readonly joinTimeout: number;
-  readonly viewService: string;
-  readonly address: string;
-  readonly pingInterval: number;
-  readonly peerListen?: string;
-  readonly listen?: string;
-  readonly metricsListen?: string;
-  readonly advertise?: string;
-  readonly clusterId?: string;
-  /** Default: that of the data directory. */
-  readonly engine?: AnyEngineName;
-  readonly electionTimeout: number;
-  readonly dataDir?: string;
-  readonly inMemory?: boolean;
-  readonly rebuild?: boolean;
-  readonly keepCluster?: boolean;
-  readonly holdStateVersion?: boolean;
-  readonly quotaBackendBytes?: number;
-  readonly maxRequestBytes: number;
-  readonly keepHistory?: boolean;
-  readonly stateMemoryBytes?: number;
-  readonly maxTxnOps: number;
-  readonly logLimitSlots: number;
-  readonly logLimitBytes: number;
-  readonly reads: ReadPath;
-  readonly watchProgressNotifyInterval: number;
-  readonly insecure?: boolean;
-  readonly access?: string;
-  readonly backupDir?: string;
-  readonly authToken: string;
-  readonly authTokenTtl: number;
-  readonly bcryptCost: number;
-  readonly backupInterval: number;
-  readonly backupKeep: number;
-  readonly backupArchive?: boolean;
-  readonly trailDir?: string;
-  readonly trailMaxBytes: number;
-  readonly trailMaxAge?: number;
-  readonly traceEndpoint?: string;
-  readonly traceRatio: number | undefined;
-  readonly logLevel: LogLevel;
-}
 
 /**
  * Runs one replica until it is stopped or fails.
@@ -97,15 +49,6 @@ interface ConfiguredServer extends ServerDefinition {
   readonly config: ReplicaConfig | PrimaryBackupConfig;
 }
 
-const restoreDetails = [
-  'restoreAt',
-  'restoreHistory',
-  'restoreUsers',
-  'restoreDiscard',
-  'restoreIgnoreArchive',
-  'restoreOn',
-];
-
 /** Checks the flags, and starts nothing. @throws CommandFailure */
 export function serverOf(parsed: ServeFlags, given: GivenFlags, terminal: Terminal): ConfiguredServer {
   // The default of the flag must not override OTEL_TRACES_SAMPLER.
@@ -113,14 +56,10 @@ export function serverOf(parsed: ServeFlags, given: GivenFlags, terminal: Termin
   const flags = hasRatio ? parsed : { ...parsed, traceRatio: undefined };
   const { engine } = flags;
   checkEngineFlags(engine ?? defaultEngine, given);
-  if (given.has('backupInterval') || given.has('backupKeep') || given.has('backupArchive'))
-    requireOption(flags.backupDir, '--backup-dir <directory>');
-  if (given.has('trailMaxBytes') || given.has('trailMaxAge'))
-    requireOption(flags.trailDir, '--trail-dir <directory>');
-  if (restoreDetails.some((name) => given.has(name)))
-    requireOption(flags.restoreFrom, '--restore-from <path>');
-  if (['restoreFrom', 'statefulSet', 'offsiteReport'].some((name) => given.has(name)))
-    requireOption(flags.autoJoin, '--auto-join');
+  for (const name of settingNames.toReversed()) {
+    const { needs } = settingOf(name);
+    if (needs !== undefined && given.has(name)) requireOption(flags[needs], usageOf(needs));
+  }
   try {
     const server =
       engine === 'primary-backup'
@@ -145,14 +84,10 @@ function withMetricsListener<Config extends NodeConfig>(
   };
 }
 
-/** The options that apply with every engine. */
+/** The options that apply with every engine, and that several flags make up. */
 const nodeOptions = (flags: ServeFlags) => ({
-  listen: flags.listen,
-  peerListen: flags.peerListen,
   tls: serverTls(flags),
   peerTls: peerTls(flags),
-  access: flags.access,
-  insecure: flags.insecure,
   tracing:
     flags.traceEndpoint === undefined
       ? undefined
@@ -161,37 +96,9 @@ const nodeOptions = (flags: ServeFlags) => ({
 
 /** The options that do not depend on how the replica finds its cluster. */
 const replicaOptions = (flags: ServeFlags) => ({
+  ...optionsOf('voting', flags),
   ...nodeOptions(flags),
-  advertise: flags.advertise,
-  electionTimeoutMs: flags.electionTimeout,
-  rebuild: flags.rebuild,
-  keepCluster: flags.keepCluster,
-  holdStateVersion: flags.holdStateVersion,
-  quotaBytes: flags.quotaBackendBytes,
-  maxRequestBytes: flags.maxRequestBytes,
-  keepHistory: flags.keepHistory,
   stateMemoryBytes: flags.stateMemoryBytes === 0 ? undefined : flags.stateMemoryBytes,
-  maxTxnOps: flags.maxTxnOps,
-  logLimitSlots: flags.logLimitSlots,
-  logLimitBytes: flags.logLimitBytes,
-  reads: flags.reads,
-  authToken: flags.authToken,
-  authTokenTtlMs: flags.authTokenTtl,
-  bcryptCost: flags.bcryptCost,
-  backups:
-    flags.backupDir === undefined
-      ? undefined
-      : {
-          directory: flags.backupDir,
-          intervalMs: flags.backupInterval,
-          keep: flags.backupKeep,
-          archive: flags.backupArchive === true,
-        },
-  trail:
-    flags.trailDir === undefined
-      ? undefined
-      : { directory: flags.trailDir, maxBytes: flags.trailMaxBytes, maxAgeMs: flags.trailMaxAge },
-  watchProgressIntervalMs: flags.watchProgressNotifyInterval,
 });
 
 function withRetention(config: ReplicaConfig, flags: RetentionFlags): ReplicaConfig {
@@ -206,8 +113,8 @@ function votingConfig(flags: ServeFlags, engine: EngineName | undefined): Replic
 }
 
 function founderConfig(flags: ServeFlags, engine: EngineName | undefined): ReplicaConfig {
-  const id = requireOption(flags.id, '--id <id>');
-  const peers = requireOption(flags.peers, '--peers <list>');
+  const id = requireOption(flags.id, usageOf('id'));
+  const peers = requireOption(flags.peers, usageOf('peers'));
   const dataDirectory = flags.inMemory ? undefined : (flags.dataDir ?? `data-${id}`);
   const options = { ...replicaOptions(flags), id, peers, engine, clusterId: flags.clusterId, dataDirectory };
   const config = replicaConfig(options, (_, own) => defaultListen(own, peers));
@@ -325,14 +232,14 @@ function learnerNotice(replica: RunningReplica): string | undefined {
 }
 
 function primaryBackupServer(flags: ServeFlags): ConfiguredServer {
-  const { id, address, viewService, pingInterval: pingIntervalMs, logLevel } = flags;
+  const { id, address, viewService, logLevel } = flags;
   if (address === viewService) {
     throw new OptionsError(
       `the server and the view service cannot both use ${address}; set different addresses with --address and --view-service`,
     );
   }
   const config = withMetricsListener(
-    primaryBackupConfig({ ...nodeOptions(flags), id, address, viewService, pingIntervalMs }),
+    primaryBackupConfig({ ...optionsOf('primary-backup', flags), ...nodeOptions(flags), id }),
     flags,
   );
   const name = id === undefined ? `server ${address}` : `replica ${id}`;

@@ -2,8 +2,7 @@ import type { Command } from 'commander';
 import { givenFlags } from '../engine-flags.js';
 import type { CommandDefinition } from '../parser.js';
 import type { Terminal } from '../terminal.js';
-import type { ServeFlags } from './command.js';
-import { serveOptions, viewdOptions } from './flags.js';
+import { serveOptions, viewdOptions, type ServeFlags } from './flags.js';
 
 /** @param restarts the guarantee that is specific to the command */
 export const guarantees = (restarts: string): string => `

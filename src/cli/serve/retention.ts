@@ -2,13 +2,11 @@ import type { CompactionPolicy } from '../../api/etcd/auto-compaction.js';
 import { errorMessage } from '../../runtime/errors.js';
 import { durationMsOf } from '../../runtime/duration.js';
 import { wrongUsage } from '../errors.js';
+import type { ServeFlags } from './flags.js';
 
 const hourMs = 3_600_000;
 
-export interface RetentionFlags {
-  readonly autoCompactionRetention?: string;
-  readonly autoCompactionMode?: 'periodic' | 'revision';
-}
+export type RetentionFlags = Partial<Pick<ServeFlags, 'autoCompactionRetention' | 'autoCompactionMode'>>;
 
 /** Parses a retention as etcd does: a number without a unit counts hours or revisions, and 0 turns compaction off. @throws RangeError */
 export function parseRetention(

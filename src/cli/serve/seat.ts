@@ -11,19 +11,11 @@ import { newestBackupOf, type RestoreRequest } from '../../server/seats/offer.js
 import { fixedRoster, statefulSetRoster } from '../../server/seats/roster.js';
 import type { FirstRestore, SeatOptions } from '../../server/seats/start.js';
 import type { Terminal } from '../terminal.js';
-import type { FirstRestoreFlags } from './first-restore.js';
-import type { RestoreMoment } from './flags.js';
-
-export interface SeatFlags extends FirstRestoreFlags {
-  readonly autoJoin?: boolean;
-  readonly statefulSet?: string;
-  readonly offsiteReport?: string;
-  readonly serviceAccountDir: string;
-}
+import type { RestoreMoment, ServeFlags } from './flags.js';
 
 /** @throws OptionsError */
 export function seatOf(
-  flags: SeatFlags,
+  flags: ServeFlags,
   config: ReplicaConfig,
   logger: Logger,
   terminal: Terminal,
@@ -78,7 +70,7 @@ function targetOf({ flags }: RestoreMoment): RestoreRequest['target'] {
 }
 
 function restoreOf(
-  flags: SeatFlags,
+  flags: ServeFlags,
   { dataDirectory, backupDirectory, engine }: Place,
   logger: Logger,
   terminal: Terminal,

@@ -2,18 +2,9 @@ import { exposureText, isExposed, type ExposureOptions, type PlainListener } fro
 import { OptionsError } from '../../bootstrap/members.js';
 import type { PeerTls, ServerTls } from '../../server/tls.js';
 import type { Terminal } from '../terminal.js';
+import type { ServeFlags } from './flags.js';
 
-export interface ServerTlsFlags {
-  readonly tlsCert?: string;
-  readonly tlsKey?: string;
-  readonly tlsCa?: string;
-}
-
-export interface PeerTlsFlags {
-  readonly peerTlsCert?: string;
-  readonly peerTlsKey?: string;
-  readonly peerTlsCa?: string;
-}
+export type ServerTlsFlags = Pick<ServeFlags, 'tlsCert' | 'tlsKey' | 'tlsCa'>;
 
 /** @throws OptionsError if a file is missing */
 export function serverTls({ tlsCert: cert, tlsKey: key, tlsCa: ca }: ServerTlsFlags): ServerTls | undefined {
@@ -24,11 +15,8 @@ export function serverTls({ tlsCert: cert, tlsKey: key, tlsCa: ca }: ServerTlsFl
 }
 
 /** @throws OptionsError if a file is missing */
-export function peerTls({
-  peerTlsCert: cert,
-  peerTlsKey: key,
-  peerTlsCa: ca,
-}: PeerTlsFlags): PeerTls | undefined {
+export function peerTls(flags: ServeFlags): PeerTls | undefined {
+  const { peerTlsCert: cert, peerTlsKey: key, peerTlsCa: ca } = flags;
   if (cert === undefined && key === undefined && ca === undefined) return undefined;
   if (cert !== undefined && key !== undefined && ca !== undefined) return { cert, key, ca };
   throw new OptionsError(

@@ -1,20 +1,17 @@
 import { startViewService } from '../../server/start-view-service.js';
 import type { ExitCode } from '../errors.js';
-import type { LogLevel } from '../flags.js';
 import { pinoLogger } from '../logger.js';
 import type { Terminal } from '../terminal.js';
+import type { ServeFlags } from './flags.js';
 import { runServer } from './run-server.js';
 import { checkExposure, serverTls, type ServerTlsFlags } from './security.js';
 import { viewServiceLine } from './startup-lines.js';
 import { waitForCertificates } from '../../server/tls.js';
 
-export interface ViewdFlags extends ServerTlsFlags {
-  readonly insecure?: boolean;
+export interface ViewdFlags
+  extends ServerTlsFlags, Pick<ServeFlags, 'insecure' | 'pingInterval' | 'logLevel'> {
   readonly listen: string;
-  /** Milliseconds. */
-  readonly pingInterval: number;
   readonly deadPings: number;
-  readonly logLevel: LogLevel;
 }
 
 /** Runs the view service until it is stopped. @throws CommandFailure */
