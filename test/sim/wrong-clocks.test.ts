@@ -46,7 +46,9 @@ describe('a new call that states a correct start', () => {
       wrong.wallClockErrorMs = errorMs;
       const ofWrong = new Set<string>();
       const ofRight = new Set<string>();
-      for (const endMs = world.nowMs + 2 * errorMs; world.nowMs < endMs; await control.pass(200)) {
+      const endMs = world.nowMs + 2 * errorMs;
+      while (world.nowMs < endMs) {
+        await control.pass(200);
         ofWrong.add(await world.append('k', world.name(`ahead-${world.nowMs}`, errorMs), root, wrong));
         ofRight.add(await world.append('k', world.name(`right-${world.nowMs}`)));
       }
