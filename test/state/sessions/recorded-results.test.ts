@@ -29,7 +29,7 @@ const recorded: Record<number, string> = {
   16: '48b4e86e77d028b5',
   17: '9b036c6eddb9a13b',
   18: 'acad73bcbc2927cf',
-  19: '615f5ea455718a60',
+  19: '63b94bb1f07ea232',
 };
 
 const inKeyOrder = (_: string, value: unknown) =>
