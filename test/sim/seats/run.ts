@@ -34,6 +34,8 @@ async function recover(world: World, nemesis: Nemesis): Promise<void> {
  * @throws Error with the check that has failed
  */
 export async function simulateSeats(engine: EngineName, seed: number, onNote?: (line: string) => void) {
+  // `VirtualTime.step` detects the end of all promise callbacks only if it runs in one itself.
+  await Promise.resolve();
   const roster = seed % 5 === 0 ? 5 : 3;
   const world = new World({
     engine,
