@@ -111,7 +111,10 @@ for (const engine of ['omnipaxos', 'paxos'] as const)
       const simulated = await SimulatedCluster.start({ engine });
       const keepers = new Keepers(simulated);
       for (const id of simulated.ids)
-        Object.defineProperty(simulated.replica(id), 'serving', { value: false });
+        Object.defineProperties(simulated.replica(id), {
+          serving: { value: false },
+          admitsSeats: { value: false },
+        });
       expect(await keepers.released(3)).to.deep.equal([]);
       await simulated.pass(31_000);
       expect(await keepers.released(3)).to.deep.equal([3]);
