@@ -78,10 +78,13 @@ describe('What the job of a lock gets', () => {
   });
 
   it('further descriptors, and no others', async () => {
-    writeFileSync(join(directory.path, 'job'), 'ls /dev/fd; cat <&3; cat <&6; echo c >&9; cat "$1"');
+    // Node.js and OpenSSL keep these devices open, and a caller can open them too, so the job may get those in addition.
+    const list =
+      "find /proc/self/fd -type l ! -xtype d ! -lname /dev/null ! -lname /dev/urandom -printf '%f\\n' | sort";
+    writeFileSync(join(directory.path, 'job'), `${list}; cat <&3; cat <&6; echo c >&9; cat "$1"`);
     const run = (lock: string) => output(`${lock} sh job <(echo d) 3< <(echo a) 6<<< b 9>&1 | cat`);
     const alone = await run('');
-    expect(alone).to.match(/a\nb\nc\nd$/);
+    expect(alone).to.match(/^3$.*^6$.*^9$.*a\nb\nc\nd$/ms);
     expect(await run(`${synod} lock L --`)).to.equal(alone);
   });
 
