@@ -156,7 +156,8 @@ describe('synod quota', () => {
 
   it('succeeds only when each group has a later change too, and waits for a slow one', () =>
     Groups.with({ groups: 2 }, async (groups) => {
-      const [first, second] = [groups.endpoints(1)[0]!, groups.endpoints(2)[0]!];
+      const first = groups.endpoints(1)[0]!;
+      const second = groups.endpoints(2)[0]!;
       await groups.allow('shop/');
       await groups.join(2);
       await synod(first, 'quota set a --keys 1');

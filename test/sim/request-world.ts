@@ -90,7 +90,8 @@ export class World {
 
   async join(): Promise<VotingCluster> {
     const { groups } = this;
-    const [root, two] = [groups.root, await groups.add('two')];
+    const { root } = groups;
+    const two = await groups.add('two');
     await groups.call(root, shards.allow, { prefix: Buffer.from('t/'), depth: 1 });
     await groups.call(root, shards.balance, { isOn: false });
     await groups.call(root, shards.join, { peerAddresses: [two.machines[0]!.host] });

@@ -146,9 +146,9 @@ describe('an archive of revisions', () => {
       });
 
       await archivedThrough(archive, (await client.put(put('later', 'x'))).header!.revision);
-      const [link, renamed, alone] = ['link.db', 'backups/renamed.db', 'alone.db'].map((name) =>
-        join(directory.path, name),
-      ) as [string, string, string];
+      const link = join(directory.path, 'link.db');
+      const renamed = join(directory.path, 'backups/renamed.db');
+      const alone = join(directory.path, 'alone.db');
       symlinkSync(file, link);
       for (const copy of [renamed, alone]) cpSync(file, copy);
       for (const path of [file, link, renamed]) {

@@ -70,7 +70,8 @@ export class SeatProcess {
       followsRoster: world.followsRoster,
       readRoster: async () => {
         const addresses = world.seats.map(({ address }) => address);
-        const [seats, vacated] = [addresses.slice(0, world.roster), addresses.slice(world.roster)];
+        const seats = addresses.slice(0, world.roster);
+        const vacated = addresses.slice(world.roster);
         await this.process.clock.sleep(this.#random.below(100));
         if (seat.rosterOutages > 0) throw new Error('the API server does not respond');
         return { seats, vacated, isEnding: () => Promise.resolve(false) };

@@ -104,7 +104,8 @@ describe('the faults of links that keep streams open', () => {
     const { near, far } = await streams.connected();
     const deliveredBytes = ({ stream }: End) => stream.progress!()!.deliveredBytes;
     faults.cutOneWay(0, 1);
-    const [nearBefore, farBefore] = [deliveredBytes(near), deliveredBytes(far)];
+    const nearBefore = deliveredBytes(near);
+    const farBefore = deliveredBytes(far);
     // A connection sends a receipt if bytes keep arriving while it has nothing to send.
     for (let frame = 0; frame < 3; frame += 1) {
       near.send(filled(5000));
