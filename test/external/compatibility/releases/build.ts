@@ -1,5 +1,4 @@
-// Builds all releases before the files of `make compat` run side by side.
-import { releases } from '../releases.js';
-import { builtRelease } from './release.js';
+// Builds the releases that the tests of this seed need.
+import { builtRelease, releasesOfRun } from './release.js';
 
-for (const { name, commit } of releases) console.log(`${name} is in ${await builtRelease(commit)}`);
+for (const { name, commit } of releasesOfRun) console.log(`${name} is in ${await builtRelease(commit)}`);

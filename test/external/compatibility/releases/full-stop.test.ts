@@ -1,14 +1,17 @@
 import { expect } from 'chai';
 import { oldestServedVersion } from '../../../../src/state/versions.js';
 import { temporaryDirectory } from '../../../system/processes/temporary-directory.js';
+import { inTurn } from '../../../support/in-turn.js';
 import { MixedCluster } from '../cluster.js';
+import { readClusterFixture } from '../cluster-fixture.js';
 import { expectContents, numberedEntries, putAll, revokeLease, type Contents } from '../contents.js';
 import { votingEngines } from '../fixture.js';
 import { runOn, withClerk } from '../life.js';
-import { canRollFrom, lastRelease, releases } from '../releases.js';
+import { canRollFrom, folderOf, lastRelease, releases } from '../releases.js';
 import { builtSoftware, current, type Software } from '../software.js';
 import { stoppedLog } from '../stopped-log.js';
 import { whileCounting } from './counters.js';
+import { releasesOfRun } from './release.js';
 
 /** Starts the current release on one member among those of an earlier release, twice as a supervisor might. */
 async function expectRefusedStarts(cluster: MixedCluster, id: number, stateVersion: number): Promise<void> {
@@ -34,8 +37,8 @@ async function returnOnOldRelease(cluster: MixedCluster, id: number, old: Softwa
 }
 
 describe('a release from which an upgrade cannot roll', () => {
-  for (const release of releases.filter((one) => !canRollFrom(one)))
-    for (const engine of votingEngines)
+  for (const release of releasesOfRun.filter((one) => !canRollFrom(one)))
+    for (const engine of inTurn(votingEngines))
       it(`survives the attempt, and is upgraded by a stop of all members: ${release.name}, ${engine}`, async () => {
         const directory = await temporaryDirectory();
         const cluster = await MixedCluster.at(directory.path, engine, []);
@@ -73,24 +76,21 @@ describe('a release from which an upgrade cannot roll', () => {
 
 describe(`a cluster of ${lastRelease.name} at state version 17`, () => {
   const founder = releases.find(({ stateVersion }) => stateVersion === 17)!;
-  for (const [engine, flags] of [
+  for (const [engine, flags] of inTurn([
     ['omnipaxos', []],
     ['paxos', ['--hold-state-version']],
-  ] as const)
+  ] as const))
     it(`survives the attempt, and rolls after finish-upgrade: ${[engine, ...flags].join(' ')}`, async () => {
       const directory = await temporaryDirectory();
-      const cluster = await MixedCluster.at(directory.path, engine, []);
-      const contents: Contents = { values: {} };
+      const { cluster, contents } = await readClusterFixture(folderOf(founder), engine, directory.path);
       try {
-        await runOn(cluster, founder, contents);
-        await cluster.stop('SIGTERM');
         for (const id of cluster.ids) cluster.ownFlags.set(id, flags);
         const old = await builtSoftware(lastRelease);
         await cluster.start(old);
         await whileCounting(cluster.endpoints, old, contents, async (untilAllAdvance) => {
-          await cluster.stop('SIGTERM', [3]);
-          await expectRefusedStarts(cluster, 3, 17);
-          await cluster.start(old, [3]);
+          await cluster.stop('SIGTERM', [2]);
+          await expectRefusedStarts(cluster, 2, 17);
+          await cluster.start(old, [2]);
           expect(await cluster.stateVersion()).to.equal(17);
           await old.run('finish-upgrade', '--timeout', '2m', '--endpoints', cluster.endpoints.join());
           for (const id of cluster.ids) {

@@ -4,11 +4,12 @@ import {
   temporaryDirectory,
   type TemporaryDirectory,
 } from '../../../system/processes/temporary-directory.js';
+import { inTurn } from '../../../support/in-turn.js';
 import { expectEachOnce, history, synod } from '../../../trail/recorded.js';
 import { MixedCluster } from '../cluster.js';
 import { expectContents, loadPrefix, revisionAt, type Contents } from '../contents.js';
 import { votingEngines } from '../fixture.js';
-import { catchUpBySnapshot, createCluster, goOnLiving, writeSnapshots } from '../life.js';
+import { catchUpAndRestart, catchUpBySnapshot, createCluster, writeSnapshots } from '../life.js';
 import { canRollFrom, releases, type Release } from '../releases.js';
 import { builtSoftware, current, type Software } from '../software.js';
 import { whileCounting } from './counters.js';
@@ -26,7 +27,7 @@ function itRollsFrom(release: Release): void {
     await directory.remove();
   });
 
-  for (const engine of votingEngines)
+  for (const engine of inTurn(votingEngines))
     it(`is rolled back without a flag, is repeated, and fails no call: ${engine}`, async () => {
       cluster = await MixedCluster.at(directory.path, engine);
       const contents = await createCluster(cluster, old);
@@ -53,7 +54,7 @@ function itRollsFrom(release: Release): void {
         await expectContents(cluster, old, contents);
 
         await restart(cluster.ids, current);
-        await goOnLiving(cluster, contents);
+        await catchUpAndRestart(cluster, contents);
       });
       await expectContents(cluster, current, contents);
     });
