@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { peerAddressOf } from '../../../src/server/addresses.js';
 import { EtcdClient, failure, range } from '../../api/etcd/etcd-client.js';
-import { killCommands, RunningCommand } from '../processes/command.js';
+import { RunningCommand } from '../processes/command.js';
 import { freePorts } from '../../support/free-ports.js';
 import { hangLimitMs } from '../../support/run-settings.js';
 import { until } from '../../support/until.js';
@@ -35,11 +35,19 @@ export class AlertLab {
   /** They run in reverse order, after the replicas have ended. */
   readonly cleanups: (() => unknown)[] = [];
   readonly #tracers: ChildProcess[] = [];
+  readonly #commands: RunningCommand[] = [];
+
+  /** Starts a command that ends with the lab. */
+  start(commandLine: readonly string[], environment = {}): RunningCommand {
+    const command = new RunningCommand(commandLine, environment);
+    this.#commands.push(command);
+    return command;
+  }
 
   async serve(address: string, flags: readonly string[], environment = {}): Promise<Member> {
     const isPlaced = flags.includes('--data-dir') || flags.includes('--in-memory');
     const place = isPlaced ? [] : ['--data-dir', join(this.directory, address)];
-    const command = new RunningCommand(['serve', '--listen', address, ...place, ...flags], environment);
+    const command = this.start(['serve', '--listen', address, ...place, ...flags], environment);
     await command.printed('stdout', /\n/);
     const client = new EtcdClient(address);
     this.cleanups.push(() => client.close());
@@ -84,7 +92,10 @@ export class AlertLab {
       `synod-etcd-${index + 1}`,
       members.map(({ address }) => address),
     ]);
-    const prometheus = await startPrometheus(this.directory, Object.fromEntries(jobs));
+    const prometheus = await startPrometheus(
+      mkdtempSync(join(this.directory, 'prometheus-')),
+      Object.fromEntries(jobs),
+    );
     this.cleanups.push(() => prometheus.close());
     await prometheus.scraped();
     return prometheus;
@@ -93,7 +104,7 @@ export class AlertLab {
   async close(): Promise<void> {
     // A killed process does not end while strace holds one of its threads.
     for (const tracer of this.#tracers) tracer.kill('SIGKILL');
-    await killCommands();
+    await Promise.all(this.#commands.map((command) => command.stop()));
     for (const cleanup of this.cleanups.toReversed()) await cleanup();
     rmSync(this.directory, { recursive: true });
   }

@@ -9,25 +9,40 @@ import type { ImportAction } from '../../../src/state/import/steps.js';
 import { EtcdClient, failure, put, remove } from '../../api/etcd/etcd-client.js';
 import { runCommand } from '../processes/command.js';
 import { faultyMemory, fragileKey } from '../processes/faulty-memory.js';
+import { inTurn } from '../../support/in-turn.js';
 import { hangLimitMs } from '../../support/run-settings.js';
 import { until } from '../../support/until.js';
 import { callAt } from '../../support/users.js';
 import { addressesOf, AlertLab, serving, type Member } from './alerts-lab.js';
 import { etcdRules } from './alerts-of-etcd.js';
-import { rulesFile } from './prometheus.js';
+import { poll, rulesFile, type Prometheus } from './prometheus.js';
 import { run } from './run.js';
+import { itSideBySide, type Case } from './side-by-side.js';
 
 const mebibyte = 2 ** 20;
 
 const fullName = (name: string): string => (name.startsWith('etcd') ? name : `Synod${name}`);
 
-/** Runs in its own mount namespace, and needs Prometheus: `SYNOD_EXHAUSTIVE=1 make test-linux TEST=system/linux/alerts`. */
+/** Starts a Prometheus in which none of the alerts is active. A stall of the machine is a cause too, and a Prometheus remembers it. */
+function quietPrometheus(
+  lab: AlertLab,
+  clusters: readonly Member[][],
+  names: readonly string[],
+): Promise<Prometheus> {
+  return until(`none of ${names.join(', ')} is active without a cause`, hangLimitMs, async () => {
+    const prometheus = await lab.monitor(...clusters);
+    const active = await prometheus.active();
+    if (names.every((name) => !active.includes(fullName(name)))) return prometheus;
+    await prometheus.close();
+    return undefined;
+  });
+}
+
+/** Runs in its own mount namespace, and needs Prometheus. Each case has a lab of its own. */
 describe("The shipped alerts and etcd's, with Prometheus and real causes", function () {
   this.timeout(5 * hangLimitMs);
   const covered = new Set<string>();
-  let lab: AlertLab;
-  beforeEach(() => (lab = new AlertLab()));
-  afterEach(() => lab.close());
+  const cases: Case[] = [];
 
   const write = (member: Member, key = 'key', value = 'value') => failure(member.client.put(put(key, value)));
 
@@ -42,13 +57,13 @@ describe("The shipped alerts and etcd's, with Prometheus and real causes", funct
   }
 
   const leaderOf = (members: readonly Member[]) =>
-    until('a replica leads', hangLimitMs, async () => {
+    poll('a replica leads', hangLimitMs, async () => {
       for (const member of members) if ((await metric(member, 'synod_leading')) === 1) return member;
       return undefined;
     });
 
   /** Writes until the test ends. */
-  function keepWriting(member: Member, pauseMs: number): void {
+  function keepWriting(lab: AlertLab, member: Member, pauseMs: number): void {
     let isOver = false;
     const loop = async () => {
       while (!isOver) {
@@ -60,43 +75,48 @@ describe("The shipped alerts and etcd's, with Prometheus and real causes", funct
     lab.cleanups.push(() => (isOver = true));
   }
 
-  /** Defines a test in which the alerts are not active before `cause` is called, and fire afterwards. */
+  /** Defines a test in which the alerts are not active before `cause` is called, and fire afterwards. A long one starts first. */
   function fires(
     names: readonly string[],
     when: string,
-    prepare: () => Promise<{ readonly clusters: readonly Member[][]; readonly cause: () => unknown }>,
+    prepare: (
+      lab: AlertLab,
+    ) => Promise<{ readonly clusters: readonly Member[][]; readonly cause: () => unknown }>,
     limitMs = hangLimitMs,
   ): void {
     for (const name of names) covered.add(fullName(name));
-    it(`${names.join(', ')}: ${when}`, async () => {
-      const { clusters, cause } = await prepare();
-      const prometheus = await lab.monitor(...clusters);
-      const active = await prometheus.active();
-      expect(
-        names.filter((name) => active.includes(fullName(name))),
-        'active without a cause',
-      ).to.deep.equal([]);
-      await cause();
-      for (const name of names)
-        expect(await prometheus.fired(fullName(name), limitMs)).not.to.match(/<no value>|^ | {2}/);
-    });
+    const check = async (): Promise<void> => {
+      const lab = new AlertLab();
+      try {
+        const { clusters, cause } = await prepare(lab);
+        const prometheus = await quietPrometheus(lab, clusters, names);
+        await cause();
+        for (const name of names)
+          expect(await prometheus.fired(fullName(name), limitMs)).not.to.match(/<no value>|^ | {2}/);
+      } finally {
+        await lab.close();
+      }
+    };
+    const one = { title: `${names.join(', ')}: ${when}`, run: check };
+    if (limitMs > hangLimitMs) cases.unshift(one);
+    else cases.push(one);
   }
 
   fires(
     ['ReplicaDown', 'PeerUnreachable', 'NoFailureTolerated', 'etcdMembersDown'],
     'one of three replicas is killed',
-    async () => {
+    async (lab) => {
       const members = await lab.startCluster(3);
       return { clusters: [members], cause: () => members[0].command.kill('SIGKILL') };
     },
   );
 
-  fires(['TwoVoters'], 'one of three voters is removed', async () => {
+  fires(['TwoVoters'], 'one of three voters is removed', async (lab) => {
     const members = await lab.startCluster(3);
     return { clusters: [members], cause: () => synod(members[0], 'member remove 3') };
   });
 
-  const importing = (actions: readonly ImportAction[]) => async () => {
+  const importing = (actions: readonly ImportAction[]) => async (lab: AlertLab) => {
     const members = await lab.startCluster(1);
     const cause = async () => {
       for (const [index, action] of actions.entries()) {
@@ -142,14 +162,14 @@ describe("The shipped alerts and etcd's, with Prometheus and real causes", funct
       'etcdHighNumberOfFailedProposals',
     ],
     'the majority is lost, and clients keep trying',
-    async () => {
+    async (lab) => {
       const members = await lab.startCluster(2);
       const [survivor] = members;
       const impatient = new EtcdClient(survivor.address, { hasleader: 'true' });
       lab.cleanups.push(() => impatient.close());
       const cause = async (): Promise<void> => {
         members[1]?.command.kill('SIGKILL');
-        await until(
+        await poll(
           'no leader',
           hangLimitMs,
           async () => (await metric(survivor, 'etcd_server_has_leader')) === 0 || undefined,
@@ -162,7 +182,7 @@ describe("The shipped alerts and etcd's, with Prometheus and real causes", funct
     },
   );
 
-  fires(['etcdMemberCommunicationSlow'], 'a replica responds only twice a second', async () => {
+  fires(['etcdMemberCommunicationSlow'], 'a replica responds only twice a second', async (lab) => {
     const members = await lab.startCluster(3);
     const [{ command }] = members;
     const cause = async (): Promise<void> => {
@@ -180,7 +200,7 @@ describe("The shipped alerts and etcd's, with Prometheus and real causes", funct
   fires(
     ['FrequentElections', 'etcdHighNumberOfLeaderChanges'],
     'one leader after the other stalls',
-    async () => {
+    async (lab) => {
       const members = await lab.startCluster(3);
       const cause = async () => {
         for (let election = 0; election < 7; election += 1) {
@@ -196,7 +216,7 @@ describe("The shipped alerts and etcd's, with Prometheus and real causes", funct
     },
   );
 
-  fires(['SlowMember'], 'one of three replicas is stopped for 80 of each 100 ms', async () => {
+  fires(['SlowMember'], 'one of three replicas is stopped for 80 of each 100 ms', async (lab) => {
     const members = await lab.startCluster(3);
     const { command } = members[0];
     let isOver = false;
@@ -209,7 +229,7 @@ describe("The shipped alerts and etcd's, with Prometheus and real causes", funct
       }
     };
     const cause = () => {
-      for (const member of members) keepWriting(member, 20);
+      for (const member of members) keepWriting(lab, member, 20);
       void throttle();
       lab.cleanups.push(() => (isOver = true));
     };
@@ -225,17 +245,17 @@ describe("The shipped alerts and etcd's, with Prometheus and real causes", funct
       'etcdHighFsyncDurationsCritical',
     ],
     'each sync takes 1.2 s',
-    async () => {
+    async (lab) => {
       const [member] = await lab.startCluster(1);
       const cause = async () => {
         await lab.slowDown(member, 1200);
-        keepWriting(member, 0);
+        keepWriting(lab, member, 0);
       };
       return { clusters: [[member]], cause };
     },
   );
 
-  fires(['etcdHighCommitDurations'], 'writes outrun the commits to a slow state file', async () => {
+  fires(['etcdHighCommitDurations'], 'writes outrun the commits to a slow state file', async (lab) => {
     const [member] = await lab.startCluster(1, ['--state-memory-bytes', '1MiB']);
     const cause = async (): Promise<void> => {
       await lab.slowDown(member, 1000, 'fdatasync');
@@ -244,7 +264,7 @@ describe("The shipped alerts and etcd's, with Prometheus and real causes", funct
     return { clusters: [[member]], cause };
   });
 
-  fires(['etcdDatabaseHighFragmentationRatio'], 'most keys of a large store are deleted', async () => {
+  fires(['etcdDatabaseHighFragmentationRatio'], 'most keys of a large store are deleted', async (lab) => {
     const [member] = await lab.startCluster(1);
     for (let count = 0; count < 280; count += 1)
       await write(member, `${count < 110 ? 'kept' : 'old'}/${count}`, 'v'.repeat(mebibyte));
@@ -255,7 +275,7 @@ describe("The shipped alerts and etcd's, with Prometheus and real causes", funct
     return { clusters: [[member]], cause };
   });
 
-  fires(['SlowDisk', 'ReplicaBehind'], 'the disk of a follower hangs', async () => {
+  fires(['SlowDisk', 'ReplicaBehind'], 'the disk of a follower hangs', async (lab) => {
     const members = await lab.startCluster(3);
     const cause = async () => {
       const leader = await leaderOf(members);
@@ -263,18 +283,18 @@ describe("The shipped alerts and etcd's, with Prometheus and real causes", funct
         members.find((member) => member !== leader)!,
         hangLimitMs,
       );
-      keepWriting(leader, 0);
+      keepWriting(lab, leader, 0);
     };
     return { clusters: [members], cause };
   });
 
-  fires(['MemberChangeStuck'], 'the disk of a new voter hangs', async () => {
+  fires(['MemberChangeStuck'], 'the disk of a new voter hangs', async (lab) => {
     const [founder] = await lab.startCluster(1);
     const learner = await lab.serve((await addressesOf(1))[0]!, ['--join', founder.address]);
     await serving(learner);
     const cause = async () => {
       await lab.slowDown(learner, hangLimitMs);
-      void runCommand(['member', 'add', '2', '--endpoints', founder.address]);
+      lab.start(['member', 'add', '2', '--endpoints', founder.address]);
     };
     return { clusters: [[founder, learner]], cause };
   });
@@ -289,17 +309,17 @@ describe("The shipped alerts and etcd's, with Prometheus and real causes", funct
       'etcdHighNumberOfFailedGRPCRequestsCritical',
     ],
     'one key is overwritten until the history fills the quota',
-    async () => {
+    async (lab) => {
       const [member] = await lab.startCluster(1, ['--quota-backend-bytes', '16MiB', '--keep-history']);
       const cause = async () => {
         for (let count = 0; count < 250; count += 1) await write(member, 'key', 'v'.repeat(100_000));
-        keepWriting(member, 50);
+        keepWriting(lab, member, 50);
       };
       return { clusters: [[member]], cause };
     },
   );
 
-  fires(['PrefixQuotaAlmostReached'], 'a prefix has all the keys that its quota allows', async () => {
+  fires(['PrefixQuotaAlmostReached'], 'a prefix has all the keys that its quota allows', async (lab) => {
     const [member] = await lab.startCluster(1);
     await synod(member, 'quota set team/ --keys 10');
     const cause = async () => {
@@ -309,7 +329,7 @@ describe("The shipped alerts and etcd's, with Prometheus and real causes", funct
     return { clusters: [[member]], cause };
   });
 
-  fires(['DiskAlmostFull', 'DiskFull'], 'another program fills the disk', async () => {
+  fires(['DiskAlmostFull', 'DiskFull'], 'another program fills the disk', async (lab) => {
     const mount = join(lab.directory, 'disk');
     mkdirSync(mount);
     run('mount', '-t', 'tmpfs', '-o', 'size=160m', 'tmpfs', mount);
@@ -323,20 +343,20 @@ describe("The shipped alerts and etcd's, with Prometheus and real causes", funct
     return { clusters: [[member]], cause };
   });
 
-  fires(['TrailIncomplete'], 'the files of the trail are deleted', async () => {
+  fires(['TrailIncomplete'], 'the files of the trail are deleted', async (lab) => {
     const trail = join(lab.directory, 'trail');
     const [member] = await lab.startCluster(1, ['--trail-dir', trail]);
-    keepWriting(member, 500);
+    keepWriting(lab, member, 500);
     return { clusters: [[member]], cause: () => rmSync(trail, { recursive: true }) };
   });
 
-  fires(['BackupTooOld'], 'the volume for backups becomes read-only', async () => {
+  fires(['BackupTooOld'], 'the volume for backups becomes read-only', async (lab) => {
     const mount = join(lab.directory, 'backups');
     mkdirSync(mount);
     run('mount', '-t', 'tmpfs', 'tmpfs', mount);
     lab.cleanups.push(() => run('umount', mount));
     const [member] = await lab.startCluster(1, ['--backup-dir', mount, '--backup-interval', '10s']);
-    await until(
+    await poll(
       'a backup exists',
       hangLimitMs,
       async () => (await metric(member, 'synod_backup_timestamp_seconds')) > 0 || undefined,
@@ -353,13 +373,13 @@ describe("The shipped alerts and etcd's, with Prometheus and real causes", funct
     return { clusters: [[member]], cause: () => until('the volume is read-only', hangLimitMs, remount) };
   });
 
-  fires(['ArchiveBehind'], 'the volume for the archive fills', async () => {
+  fires(['ArchiveBehind'], 'the volume for the archive fills', async (lab) => {
     const mount = join(lab.directory, 'archive');
     mkdirSync(mount);
     run('mount', '-t', 'tmpfs', '-o', 'size=256k', 'tmpfs', mount);
     lab.cleanups.push(() => run('umount', mount));
     const [member] = await lab.startCluster(1, ['--backup-dir', mount, '--backup-archive']);
-    await until(
+    await poll(
       'a backup exists',
       hangLimitMs,
       async () => (await metric(member, 'synod_backup_timestamp_seconds')) > 0 || undefined,
@@ -371,7 +391,7 @@ describe("The shipped alerts and etcd's, with Prometheus and real causes", funct
     return { clusters: [[member]], cause };
   });
 
-  fires(['CertificateExpiring'], 'a certificate for a week is installed', async () => {
+  fires(['CertificateExpiring'], 'a certificate for a week is installed', async (lab) => {
     const file = (name: string) => join(lab.directory, 'tls', name);
     const issue = (days: string) => runCommand(['certs', file(''), '--for', 'peer', '--days', days]);
     await issue('365');
@@ -388,11 +408,11 @@ describe("The shipped alerts and etcd's, with Prometheus and real causes", funct
 
   // Of three, the faulty one exits before a scrape.
   for (const size of [2, 3])
-    fires(['StatesDiffer'], `the memory of one of ${size} replicas changes a key`, async () => {
+    fires(['StatesDiffer'], `the memory of one of ${size} replicas changes a key`, async (lab) => {
       const members = await lab.startCluster(size, [], faultyMemory(lab.directory));
       const cause = async () => {
         await write(members[1]!, fragileKey, 'value');
-        keepWriting(members[1]!, 0);
+        keepWriting(lab, members[1]!, 0);
       };
       return { clusters: [members], cause };
     });
@@ -400,7 +420,7 @@ describe("The shipped alerts and etcd's, with Prometheus and real causes", funct
   fires(
     ['HeapAlmostFull'],
     'a store in memory has nine tenths of the values that would exhaust its heap',
-    async () => {
+    async (lab) => {
       const flags = ['--in-memory', '--quota-backend-bytes', '-1'];
       const [member] = await lab.startCluster(1, flags, { NODE_OPTIONS: '--max-old-space-size=256' });
       const cause = async () => {
@@ -412,7 +432,7 @@ describe("The shipped alerts and etcd's, with Prometheus and real causes", funct
   );
 
   /** Two groups of one replica, with all keys in the first. */
-  async function startGroups(): Promise<[Member, Member]> {
+  async function startGroups(lab: AlertLab): Promise<[Member, Member]> {
     const [[source], [target]] = [
       await lab.startCluster(1),
       await lab.startCluster(1, ['--cluster-id', 'second']),
@@ -424,14 +444,14 @@ describe("The shipped alerts and etcd's, with Prometheus and real causes", funct
     await write(source, '/tenants/acme/plan');
     return [source, target];
   }
-  const startMove = (source: Member) =>
-    void runCommand(['shard', 'move', '/tenants/acme/', '2', '--endpoints', source.address]);
+  const startMove = (lab: AlertLab, source: Member) =>
+    lab.start(['shard', 'move', '/tenants/acme/', '2', '--endpoints', source.address]);
 
-  fires(['ShardUnserved'], 'the target of a move is killed before it takes over', async () => {
-    const [source, target] = await startGroups();
+  fires(['ShardUnserved'], 'the target of a move is killed before it takes over', async (lab) => {
+    const [source, target] = await startGroups(lab);
     const cause = async () => {
       await lab.slowDown(target, 400);
-      startMove(source);
+      startMove(lab, source);
       await until(
         'the shard is released',
         hangLimitMs,
@@ -445,16 +465,19 @@ describe("The shipped alerts and etcd's, with Prometheus and real causes", funct
   fires(
     ['MoveStuck'],
     'the disk of the target of a move hangs',
-    async () => {
-      const [source, target] = await startGroups();
+    async (lab) => {
+      const [source, target] = await startGroups(lab);
       const cause = async () => {
         await lab.slowDown(target, 5 * hangLimitMs);
-        startMove(source);
+        startMove(lab, source);
       };
       return { clusters: [[source], [target]], cause };
     },
     3 * hangLimitMs,
   );
+
+  // Half of the cases run for a seed, and all with SYNOD_SEEDS=2.
+  itSideBySide(5, inTurn(cases, 2));
 
   it('all have a cause here', () => {
     const ours = readFileSync(rulesFile, 'utf8').match(/(?<=- alert: )\w+/g) ?? [];

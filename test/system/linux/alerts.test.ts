@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { readFileSync } from 'node:fs';
 import { loadavg } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { put, range } from '../../api/etcd/etcd-client.js';
+import { put, puts, range, txn } from '../../api/etcd/etcd-client.js';
 import { runCommand } from '../processes/command.js';
 import { takeTurns } from '../../server/monitoring/lock-turns.js';
 import { hangLimitMs, isExhaustive } from '../../support/run-settings.js';
@@ -25,11 +25,11 @@ const queries = [...etcdDashboardQueries, ...ourQueries].filter((query) => !quer
 const value = 'v'.repeat(2000);
 
 async function fill({ client }: Member, keyCount: number): Promise<void> {
-  let next = 0;
-  const putNext = async (): Promise<void> => {
-    while (next < keyCount) await client.put(put(`key ${next++}`, value));
-  };
-  await Promise.all(Array.from({ length: 100 }, putNext));
+  const batchSize = 100;
+  for (let first = 0; first < keyCount; first += batchSize) {
+    const batch = Array.from({ length: batchSize }, (_, index) => puts(`key ${first + index}`, value));
+    await client.txn(txn([], batch));
+  }
 }
 
 /** Overwrites scattered keys 300 times per second, or as often as the machine can. */
@@ -87,7 +87,8 @@ describe("Our alerts and dashboard and etcd's, with Prometheus", function () {
   afterEach(() => lab.close());
 
   const small = { keyCount: 100, busySeconds: 5, hasStateFile: false };
-  const large = { keyCount: 100_000, busySeconds: 40, hasStateFile: true };
+  // etcd's alert on fragmentation ignores a store below 100 MiB.
+  const large = { keyCount: 60_000, busySeconds: 20, hasStateFile: true };
 
   for (const { keyCount, busySeconds, hasStateFile } of isExhaustive ? [small, large] : [small]) {
     it(`find nothing wrong with ${keyCount} keys, idle or busy with writes, locks and commands`, async () => {

@@ -1,11 +1,10 @@
 import { expect } from 'chai';
 import { archivedThrough } from '../../backup/archive/archived-cluster.js';
 import { hangLimitMs } from '../../support/run-settings.js';
-import { HangFiles } from '../processes/hang-files.js';
-import { temporaryDirectory, type TemporaryDirectory } from '../processes/temporary-directory.js';
 import { readers, restoreLatest, type Past } from './file-troubles/readers.js';
 import { Site, type Moment } from './file-troubles/site.js';
-import { troubles } from './file-troubles/troubles.js';
+import { troubles, type Trouble } from './file-troubles/troubles.js';
+import { itSideBySide } from './side-by-side.js';
 
 /** The archive dates a revision a little later than the trail, so the moment must last until both have it. */
 async function archivedMoment(site: Site, value: string): Promise<Moment> {
@@ -30,42 +29,39 @@ async function readAll(site: Site, past: Past, when: string): Promise<string[]> 
 /** Runs in its own mount namespace: `make test-linux`. */
 describe('a replica serves, and each command that reads its files is right or fails, if', function () {
   this.timeout(3 * hangLimitMs);
-  let directory: TemporaryDirectory;
-  let shim: HangFiles;
-  before(async () => {
-    directory = await temporaryDirectory();
-    shim = new HangFiles(directory.path);
-  });
-  after(() => directory.remove());
 
-  for (const trouble of troubles)
-    it(trouble.name, async () => {
-      const site = await Site.create(shim, trouble.hasDueBackups ? ['--backup-interval', '1s'] : []);
-      try {
-        await site.start();
-        await site.replica.printed('stderr', /backup-saved/);
-        const compacted = await archivedMoment(site, 'first');
-        const kept = await archivedMoment(site, 'second');
-        await site.compact(kept.revision);
-        const leastRevision = trouble.shortensArchive === true ? 1 : kept.revision;
-        const past = { compacted, kept, leastRevision, isIntact: false };
+  async function check(trouble: Trouble): Promise<void> {
+    const site = await Site.create(trouble.hasDueBackups ? ['--backup-interval', '1s'] : []);
+    try {
+      await site.start();
+      await site.replica.printed('stderr', /backup-saved/);
+      const compacted = await archivedMoment(site, 'first');
+      const kept = await archivedMoment(site, 'second');
+      await site.compact(kept.revision);
+      const leastRevision = trouble.shortensArchive === true ? 1 : kept.revision;
+      const past = { compacted, kept, leastRevision, isIntact: false };
 
-        await trouble.begin(site);
-        await site.writeAll('during');
-        await readAll(site, past, 'during the trouble');
+      await trouble.begin(site);
+      await site.writeAll('during');
+      await readAll(site, past, 'during the trouble');
 
-        await trouble.end?.(site);
-        if (trouble.isHarmless) await archivedMoment(site, 'healed');
-        await site.stop('SIGTERM');
-        await site.start();
-        const { revision } = await site.writeAll('after');
-        await archivedThrough(site.archive, revision);
-        const restored = await restoreLatest(site, revision);
-        expect(restored.exitCode, restored.stderr).to.equal(0);
-        const complaints = await readAll(site, { ...past, isIntact: trouble.isHarmless }, 'after a restart');
-        if (trouble.isHarmless) expect(complaints).to.deep.equal([]);
-      } finally {
-        await site.close();
-      }
-    });
+      await trouble.end?.(site);
+      if (trouble.isHarmless) await archivedMoment(site, 'healed');
+      await site.stop('SIGTERM');
+      await site.start();
+      const { revision } = await site.writeAll('after');
+      await archivedThrough(site.archive, revision);
+      const restored = await restoreLatest(site, revision);
+      expect(restored.exitCode, restored.stderr).to.equal(0);
+      const complaints = await readAll(site, { ...past, isIntact: trouble.isHarmless }, 'after a restart');
+      if (trouble.isHarmless) expect(complaints).to.deep.equal([]);
+    } finally {
+      await site.close();
+    }
+  }
+
+  itSideBySide(
+    3,
+    troubles.map((trouble) => ({ title: trouble.name, run: () => check(trouble) })),
+  );
 });

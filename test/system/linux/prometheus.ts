@@ -2,6 +2,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { freePorts } from '../../support/free-ports.js';
 import { hangLimitMs } from '../../support/run-settings.js';
 import { until } from '../../support/until.js';
@@ -19,6 +20,13 @@ interface Sample {
   readonly metric: Readonly<Record<string, string>>;
   readonly value: readonly [timeSeconds: number, value: string];
 }
+
+/** Like `until`, with longer pauses, because metrics change once a second and each look costs a request. */
+export const poll = <Value>(
+  what: string,
+  limitMs: number,
+  look: () => Promise<Value | undefined>,
+): Promise<Value> => until(what, limitMs, () => sleep(250).then(look));
 
 export type Prometheus = Awaited<ReturnType<typeof startPrometheus>>;
 
@@ -72,7 +80,7 @@ export async function startPrometheus(directory: string, jobs: Record<string, re
     /** Resolves when each target has been scraped five times. */
     async scraped(): Promise<void> {
       const query = encodeURIComponent('sum_over_time(up[1m]) >= 5');
-      await until('all targets are scraped', hangLimitMs, async () => {
+      await poll('all targets are scraped', hangLimitMs, async () => {
         const found = await api<{ result: unknown[] }>(`query?query=${query}`);
         return found?.result.length === Object.values(jobs).flat().length || undefined;
       });
@@ -80,7 +88,7 @@ export async function startPrometheus(directory: string, jobs: Record<string, re
     /** Resolves when each target has been scraped, and each rule evaluated, after this call. */
     async scrapedAgain(): Promise<void> {
       const query = `min(timestamp(synod_info)) > ${Date.now() / 1000 + 2}`;
-      await until('all targets are scraped', hangLimitMs, async () => (await samples(query))[0]);
+      await poll('all targets are scraped', hangLimitMs, async () => (await samples(query))[0]);
     },
     /** The present value of each series of a query. */
     async values(query: string): Promise<number[]> {
@@ -96,7 +104,7 @@ export async function startPrometheus(directory: string, jobs: Record<string, re
     active: async () => [...new Set((await alerts()).map(({ labels }) => labels.alertname))],
     /** Resolves with the summary of the alert once it fires. */
     fired: (name: string, limitMs = hangLimitMs) =>
-      until(`${name} fires`, limitMs, async () => {
+      poll(`${name} fires`, limitMs, async () => {
         const firing = (await alerts()).find(
           ({ labels, state }) => labels.alertname === name && state === 'firing',
         );

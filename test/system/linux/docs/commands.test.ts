@@ -1,18 +1,21 @@
 import { expect } from 'chai';
 import { variantsOfRun } from '../../../support/exhaustive.js';
+import { inTurn } from '../../../support/in-turn.js';
 import { rejection } from '../../../support/rejection.js';
 import { isExhaustive } from '../../../support/run-settings.js';
+import { itSideBySide } from '../side-by-side.js';
 import { unknownNames } from './names.js';
 import { commandsOf, pages } from './pages.js';
 import { ruleFor, runSteps, stepsOf } from './rule.js';
 import { continuations, rules } from './rules.js';
 
-/** These pages run test suites and benchmarks, so the short form checks only the names in their commands. */
+/** These pages run test suites and benchmarks, so they take turns, and the short form checks only the names in their commands. */
 const developerPages = [
   'docs/internals/testing.md',
   'docs/reference/performance.md',
   'docs/internals/simulation.md',
 ];
+const developerPagesOfRun = isExhaustive ? inTurn(developerPages) : [];
 const firstSteps = ['README.md', 'docs/start/tutorial.md'];
 
 describe('the commands in the documentation', () => {
@@ -40,7 +43,7 @@ describe('the commands in the documentation', () => {
   });
 
   const withCommands = pages
-    .filter((page) => isExhaustive || !developerPages.includes(page))
+    .filter((page) => !developerPages.includes(page) || developerPagesOfRun.includes(page))
     .filter((page) => !Object.values(continuations).flat().includes(page))
     .map((first) => [first, continuations[first] ?? []].flat())
     .map((series) => ({ series, steps: series.flatMap((page) => stepsOf(commandsOf(page), rules[page])) }))
@@ -52,21 +55,12 @@ describe('the commands in the documentation', () => {
     (one, other) => other.steps.length - one.steps.length,
   );
 
-  // Each series has namespaces of its own, and mostly waits. The first test starts all of them in two queues.
-  let runs: Promise<void>[] | undefined;
-  const startAll = (): Promise<void>[] => {
-    const free = [Promise.resolve(), Promise.resolve()];
-    let last: Promise<unknown> = Promise.resolve();
-    return allSeries.map(({ steps }) => {
-      const turn = last.then(() => Promise.race(free.map((done, queue) => done.then(() => queue))));
-      const run = turn.then(() => runSteps(steps));
-      last = turn.then((queue) => void (free[queue] = run.catch(() => undefined)));
-      return run;
-    });
-  };
-
-  for (const [index, { series, steps }] of allSeries.entries())
-    it(`run: ${steps.length} of ${series.join(' and ')}`, () => (runs ??= startAll())[index]).timeout(
-      900_000,
-    );
+  // Each series has namespaces of its own.
+  itSideBySide(
+    3,
+    allSeries.map(({ series, steps }) => ({
+      title: `run: ${steps.length} of ${series.join(' and ')}`,
+      run: () => runSteps(steps),
+    })),
+  );
 });

@@ -4,6 +4,7 @@ import { expect } from 'chai';
 import { range, type EtcdClient } from '../../../api/etcd/etcd-client.js';
 import { contentOf, restore } from '../../../backup/archive/archived-cluster.js';
 import { runCommandLine, type CommandResult } from '../../../cli/fake-terminal.js';
+import { hangLimitText } from '../../../support/run-client.js';
 import type { HistoryJson } from '../../../trail/recorded.js';
 import type { Moment, Site } from './site.js';
 
@@ -22,8 +23,9 @@ type Listing = Pick<HistoryJson, 'changes'> & { readonly gaps: NonNullable<Histo
 
 type Reader = (site: Site, past: Past) => Promise<CommandResult>;
 
-const run = ({ address }: Site, ...words: string[]): Promise<CommandResult> =>
-  runCommandLine([...words, '--endpoints', address, '--timeout', '3s']);
+/** A command that must succeed gets time for a busy machine. Any other may wait in vain until its timeout. */
+const run = ({ address }: Site, { isIntact }: Past, ...words: string[]): Promise<CommandResult> =>
+  runCommandLine([...words, '--endpoints', address, '--timeout', isIntact ? hangLimitText : '3s']);
 
 async function valuesOf(client: EtcdClient, prefix: string): Promise<string[]> {
   const { kvs } = await client.range(range(`${prefix}/`, `${prefix}0`));
@@ -31,7 +33,17 @@ async function valuesOf(client: EtcdClient, prefix: string): Promise<string[]> {
 }
 
 async function history(site: Site, past: Past, ...flags: string[]): Promise<CommandResult> {
-  const result = await run(site, 'history', 'listed/', '--prefix', '--json', '--limit', '1000', ...flags);
+  const result = await run(
+    site,
+    past,
+    'history',
+    'listed/',
+    '--prefix',
+    '--json',
+    '--limit',
+    '1000',
+    ...flags,
+  );
   if (result.exitCode !== 0) return result;
   const { changes, gaps } = JSON.parse(result.stdout) as Listing;
   // A list may lack its oldest changes, as after pruning, if it says so. A later hole must make the command fail.
@@ -42,9 +54,14 @@ async function history(site: Site, past: Past, ...flags: string[]): Promise<Comm
   return result;
 }
 
-async function undo(site: Site, { time, value }: Moment, ...flags: string[]): Promise<CommandResult> {
+async function undo(
+  site: Site,
+  past: Past,
+  { time, value }: Moment,
+  ...flags: string[]
+): Promise<CommandResult> {
   await site.writeAll('mistake');
-  const result = await run(site, 'undo', 'undone/', '--to', time, '--yes', ...flags);
+  const result = await run(site, past, 'undo', 'undone/', '--to', time, '--yes', ...flags);
   const expected = result.exitCode === 0 ? value : 'mistake';
   expect(await valuesOf(site.client, 'undone'), result.stderr).to.deep.equal([expected, expected]);
   return result;
@@ -88,9 +105,9 @@ async function list(site: Site): Promise<CommandResult> {
 }
 
 /** A restore must then have the writes that preceded the command. */
-async function verify(site: Site): Promise<CommandResult> {
+async function verify(site: Site, past: Past): Promise<CommandResult> {
   const { revision } = await site.writeAll('verified');
-  const result = await run(site, 'backup', 'verify', site.archive);
+  const result = await run(site, past, 'backup', 'verify', site.archive);
   if (result.exitCode !== 0) return result;
   const restored = await restoreLatest(site, revision);
   expect(restored.exitCode, result.stdout + restored.stderr).to.equal(0);
@@ -105,6 +122,6 @@ export const readers: Record<string, Reader> = {
   'backup verify': verify,
   'history from the trail': (site, past) => history(site, past),
   'history from the archive': (site, past) => history(site, past, '--archive', site.archive),
-  'undo by the trail': (site, { kept }) => undo(site, kept),
-  'undo by the archive': (site, { compacted }) => undo(site, compacted, '--archive', site.archive),
+  'undo by the trail': (site, past) => undo(site, past, past.kept),
+  'undo by the archive': (site, past) => undo(site, past, past.compacted, '--archive', site.archive),
 };

@@ -9,7 +9,7 @@ import { hangLimitMs } from '../../../support/run-settings.js';
 import { until } from '../../../support/until.js';
 import { synod } from '../../../trail/recorded.js';
 import { RunningCommand } from '../../processes/command.js';
-import type { HangFiles } from '../../processes/hang-files.js';
+import { HangFiles } from '../../processes/hang-files.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../../processes/temporary-directory.js';
 import { smallDisk } from '../small-disk.js';
 
@@ -23,6 +23,7 @@ export interface Moment {
 /** One process of `synod serve`, whose trail and backup directory are on a mount of their own. */
 export class Site {
   readonly mount: ReturnType<typeof smallDisk>;
+  readonly shim: HangFiles;
   /** The writes below `listed/`, oldest first. No command changes those keys. */
   readonly listed: { readonly revision: number; readonly key: string }[] = [];
   readonly #compacted = new Map<number, string[]>();
@@ -32,14 +33,14 @@ export class Site {
   private constructor(
     readonly directory: TemporaryDirectory,
     readonly address: string,
-    readonly shim: HangFiles,
     private readonly flags: readonly string[],
   ) {
     this.mount = smallDisk(this.pathOf('mount'), 64);
+    this.shim = new HangFiles(directory.path);
   }
 
-  static async create(shim: HangFiles, flags: readonly string[]): Promise<Site> {
-    return new Site(await temporaryDirectory(), `127.0.0.1:${(await freePorts(1))[0]}`, shim, flags);
+  static async create(flags: readonly string[]): Promise<Site> {
+    return new Site(await temporaryDirectory(), `127.0.0.1:${(await freePorts(1))[0]}`, flags);
   }
 
   get archive(): string {

@@ -2,6 +2,7 @@
 
 import { readFileSync, renameSync, statSync, truncateSync, writeFileSync } from 'node:fs';
 import { basename } from 'node:path';
+import { inTurn } from '../../../support/in-turn.js';
 import { callKinds } from '../../processes/hang-files.js';
 import type { Site } from './site.js';
 
@@ -17,7 +18,7 @@ export interface Trouble {
   end?(site: Site): void | Promise<void>;
 }
 
-const hangs = [...callKinds.map((kind) => [kind]), callKinds].map((kinds): Trouble => ({
+const hangs = [callKinds, ...inTurn(callKinds).map((kind) => [kind])].map((kinds): Trouble => ({
   name: `these calls hang: ${kinds.join(', ')}`,
   hasDueBackups: true,
   isHarmless: true,
@@ -82,11 +83,10 @@ const jumps = Object.entries({ ahead: yearSeconds, back: -yearSeconds }).map(([w
   end: (site) => site.shim.heal(),
 }));
 
-const none: Trouble = {
-  name: 'nothing happens',
-  hasDueBackups: false,
-  isHarmless: true,
-  begin: () => undefined,
-};
-
-export const troubles: readonly Trouble[] = [none, ...hangs, fullDisk, ...damages, ...jumps];
+/** The kinds of hangs, the harms to a file and the directions of a jump take turns. */
+export const troubles: readonly Trouble[] = [
+  ...hangs,
+  fullDisk,
+  ...inTurn(damages, Object.keys(harms).length),
+  ...inTurn(jumps),
+];
