@@ -8,7 +8,7 @@ import { expectContents, valueFor } from '../../external/compatibility/contents.
 import { current } from '../../external/compatibility/software.js';
 import { stoppedFile } from '../../external/compatibility/stopped-file.js';
 import { laggingCluster } from '../processes/lagging-cluster.js';
-import { variantsOfRun } from '../../support/exhaustive.js';
+import { inTurn } from '../../support/in-turn.js';
 import { smallDisk } from './small-disk.js';
 
 /** Runs in its own mount namespace: `make test-linux`. */
@@ -17,7 +17,7 @@ describe('a replica whose disk fills', () => {
     { name: 'a backlog', failure: 'snapshot-uses-reserve', success: 'backlog-applied' },
     { name: 'a snapshot', failure: 'snapshot-transfer-failed', success: 'snapshot-installed' },
   ];
-  for (const { name, failure, success } of variantsOfRun(transfers)) {
+  for (const { name, failure, success } of inTurn(transfers)) {
     it(`during the transfer of ${name} catches up when there is space again`, async () => {
       const cluster = await laggingCluster();
       const disk = smallDisk(join(cluster.path, '3'));
@@ -40,7 +40,7 @@ describe('a replica whose disk fills', () => {
     });
   }
 
-  for (const [name, format] of variantsOfRun([
+  for (const [name, format] of inTurn([
     ['the conversion of its state file', 'release-2d765efa'],
     ['a deferred deletion', 'release-960a6d5d'],
   ] as const)) {

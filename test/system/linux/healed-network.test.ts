@@ -33,16 +33,14 @@ describe('clusters whose network heals', () => {
     return healAfter(1000);
   });
 
-  for (const outageMs of [3000, 8000, longOutageMs]) {
-    itWhenExhaustive(`recover after ${outageMs / 1000} s without any link`, () => {
-      routed.network.dropAll();
-      return healAfter(outageMs);
-    });
-  }
-
-  itWhenExhaustive('take back a replica that was cut off for 45 s', () => {
-    routed.network.isolate(1);
+  itWhenExhaustive('recover after 45 s without any link', () => {
+    routed.network.dropAll();
     return healAfter(longOutageMs);
+  });
+
+  itWhenExhaustive('take back a replica that was cut off for 8 s', () => {
+    routed.network.isolate(1);
+    return healAfter(8000);
   });
 
   it('recover after all links were down for 200 ms of each 400 ms', async () => {

@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { Clerk } from '../../../src/index.js';
 import { itWhenExhaustive } from '../../support/exhaustive.js';
+import { inTurn } from '../../support/in-turn.js';
 import { hangLimitMs } from '../../support/run-settings.js';
 import { routedReplicas, type RoutedReplicas } from './routed-replicas.js';
 
@@ -39,7 +40,7 @@ describe('links of 2 Mbit/s', () => {
     expect((await clerk.mirror({ prefix: 'many/' })).size).to.equal(100);
   });
 
-  for (const engine of ['omnipaxos', 'paxos']) {
+  for (const engine of inTurn(['omnipaxos', 'paxos'])) {
     itWhenExhaustive(`let replicas of ${engine} agree on a long value`, async () => {
       await start(`--engine=${engine}`);
       for (const host of cluster.network.hosts) cluster.network.limitRate(host, '2mbit');

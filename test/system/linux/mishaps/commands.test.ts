@@ -15,6 +15,7 @@ import {
   TestProcess,
   type ExitedProcess,
 } from '../../../support/process.js';
+import { seedsOfRun } from '../../../support/exhaustive.js';
 import { hangLimitMs, isExhaustive } from '../../../support/run-settings.js';
 import { fill } from '../fill.js';
 import { run } from '../run.js';
@@ -216,8 +217,11 @@ describe('a command that meets a mishap', function () {
   const essential = cells.filter(({ row, title }) =>
     /^export|^etcdutl snapshot restore.*SIGKILL while/.test(row.line + title),
   );
-  // A new row must not change which of the other cells run.
-  const drawn = cells.filter(({ row, title }) => isExhaustive || randomFor(row.line + title).below(13) === 0);
+  // The full form draws a quarter of the cells, and all with SYNOD_SEEDS=4. A new row must not change which of the others run.
+  const drawCount = seedsOfRun(1, 1).length;
+  const drawn = cells.filter(
+    ({ row, title }) => randomFor(row.line + title).below(isExhaustive ? 4 : 26) < drawCount,
+  );
   for (const { row, title, meet } of new Set([...drawn, ...essential]))
     it(`${row.line}: ${title}`, () => prepare(row).then(meet));
 
