@@ -35,6 +35,20 @@ describe('the archive of a release', () => {
     expect(output).to.include(`\nSynod Version: ${version}\nOK\nhello\n`);
   });
 
+  it("serves the command line of controller-runtime's envtest without PATH, and stops", () => {
+    const url = 'http://127.0.0.1:41001';
+    const flags = `--advertise-client-urls=${url} --listen-client-urls=${url} --listen-peer-urls=http://127.0.0.1:41002`;
+    const output = onNewMachine(
+      // envtest first looks for a flag in the help, which must succeed.
+      'mkdir data; PATH= "$tree/etcd" --help > help',
+      serving(`PATH= "$tree/etcd" ${flags} --data-dir=$PWD/data --unsafe-no-fsync=true`),
+      `curl -fs ${url}/health`,
+      `"$tree/etcdctl" --endpoints ${url} put key value`,
+      'kill $!; wait $!',
+    );
+    expect(output).to.match(/"health":"true"[^]*OK\n$/);
+  });
+
   it('has commands whose copies find /opt/synod, or say what is missing', () => {
     const output = onNewMachine(
       'cp "$tree"/{etcd,etcdutl} /usr/local/bin',

@@ -32,11 +32,12 @@ describe('the archive with a Node.js from NODE_DIR, built without Go', () => {
   let tree: string;
   let messages: string;
 
-  /** Runs `make release` with the given npm. A mount keeps build/release as the other tests need it. */
+  /** Runs `make release` with the given npm. Other tests use build/ meanwhile, so it compiles nothing, and a mount hides build/release. */
   function release(npm: string): SpawnSyncReturns<string> {
     const tools = join(directory.path, 'tools');
     writeFileSync(join(tools, 'npm'), `#!/bin/sh\n${npm}\n`, { mode: 0o755 });
-    const script = 'mount --bind "$1" build/release && umask 077 && PATH=$2 make release NODE_DIR="$3"';
+    const script =
+      'mount --bind "$1" build/release && umask 077 && PATH=$2 make --old-file=build release NODE_DIR="$3"';
     const words = ['-rm', 'sh', '-c', script, '-', output, tools, join(directory.path, 'a node')];
     // The tests have no network, but the usual archive has brought the packages into the cache of npm.
     const env = { ...process.env, ...settings, MAKEFLAGS: '', npm_config_offline: 'true' };
