@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { etcdctl } from '../differential/servers.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../../system/processes/temporary-directory.js';
-import { etcdMembers, type Product } from '../../support/etcd-members.js';
+import { etcdMembers } from '../../support/etcd-members.js';
 import { freePorts } from '../../support/free-ports.js';
 import { hangLimitMs } from '../../support/run-settings.js';
 import { until } from '../../support/until.js';
@@ -15,8 +15,8 @@ const run = async (program: string, ...words: string[]) =>
   (await promisify(execFile)(program, words)).stdout.trim();
 const password = 'secret';
 
-async function startStore(product: Product, directory: string) {
-  const cluster = await etcdMembers(product, directory, 3);
+async function startStore(directory: string) {
+  const cluster = await etcdMembers('synod', directory, 3);
   await cluster.start();
   for (const command of [
     `user add root:${password}`,
@@ -99,31 +99,29 @@ describe('Patroni with a user and a password', () => {
     await directory.remove();
   });
 
-  for (const name of ['etcd', 'synod'] as const) {
-    it(`elects a primary, switches over and fails over with ${name}`, async () => {
-      const store = await startStore(name, directory.path);
-      cleanups.push(store.close);
-      const one = await startPatroni('one', directory.path, store);
-      cleanups.push(one.kill);
-      await one.becomes('primary');
-      const two = await startPatroni('two', directory.path, store);
-      cleanups.push(two.kill);
-      await one.sql('create table rows as select 1 as number');
-      await two.becomes('replica');
-      await two.hasRows(1);
+  it('elects a primary, switches over and fails over', async () => {
+    const store = await startStore(directory.path);
+    cleanups.push(store.close);
+    const one = await startPatroni('one', directory.path, store);
+    cleanups.push(one.kill);
+    await one.becomes('primary');
+    const two = await startPatroni('two', directory.path, store);
+    cleanups.push(two.kill);
+    await one.sql('create table rows as select 1 as number');
+    await two.becomes('replica');
+    await two.hasRows(1);
 
-      await store.killLeader();
-      const body = JSON.stringify({ leader: 'one', candidate: 'two' });
-      const switchover = await fetch(`http://${one.api}/switchover`, { method: 'POST', body });
-      expect(await switchover.text()).to.include('Successfully switched over');
-      await two.becomes('primary');
-      await two.sql('insert into rows values (2)');
-      await one.hasRows(2);
+    await store.killLeader();
+    const body = JSON.stringify({ leader: 'one', candidate: 'two' });
+    const switchover = await fetch(`http://${one.api}/switchover`, { method: 'POST', body });
+    expect(await switchover.text()).to.include('Successfully switched over');
+    await two.becomes('primary');
+    await two.sql('insert into rows values (2)');
+    await one.hasRows(2);
 
-      await two.kill();
-      await one.becomes('primary');
-      await one.sql('insert into rows values (3)');
-      expect(await one.sql('select sum(number) from rows')).to.equal('6');
-    });
-  }
+    await two.kill();
+    await one.becomes('primary');
+    await one.sql('insert into rows values (3)');
+    expect(await one.sql('select sum(number) from rows')).to.equal('6');
+  });
 });

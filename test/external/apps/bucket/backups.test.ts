@@ -13,18 +13,22 @@ import {
   temporaryDirectory,
   type TemporaryDirectory,
 } from '../../../system/processes/temporary-directory.js';
+import { inTurn } from '../../../support/in-turn.js';
 import { hangLimitMs } from '../../../support/run-settings.js';
 import { stopProcesses, TestProcess } from '../../../support/process.js';
+import { until } from '../../../support/until.js';
 
 const page = 'docs/operate/backup-to-s3.md';
 const passphrase = 'the same on all machines, and long enough';
 const credentials = { accessKey: 'synod', secretKey: 'a secret for this test' };
 
 /** Runs in a network namespace of its own, because the S3 server has many fixed ports: `make apps`. */
-for (const version of ['oldest', 'newest'])
+for (const version of inTurn(['oldest', 'newest']))
   describe(`the guide to backups in a bucket, with the ${version} rclone`, function () {
     this.timeout(5 * hangLimitMs);
     let directory: TemporaryDirectory;
+    let serverDirectory: TemporaryDirectory;
+    let server: TestProcess;
     let clusters: FlaggedCluster[] = [];
     const path = (...names: string[]) => join(directory.path, ...names);
 
@@ -84,22 +88,31 @@ for (const version of ['oldest', 'newest'])
     const nameAt = (hour: number, suffix: string, replica = 1) =>
       `synod-c-${replica}-2027-01-05T0${hour}0000.000Z.${suffix}`;
 
+    before(async () => {
+      serverDirectory = await temporaryDirectory();
+      const config = join(serverDirectory.path, 's3.json');
+      const identities = [{ name: 'synod', credentials: [credentials], actions: ['Admin'] }];
+      await writeFile(config, JSON.stringify({ identities }));
+      const flags = `-ip=127.0.0.1 -dir=${serverDirectory.path} -master.volumeSizeLimitMB=256 -volume.max=20 -s3 -s3.config=${config}`;
+      server = new TestProcess(['build/apps/bucket/newest/bin/weed', 'server', ...flags.split(' ')]);
+    });
+
+    after(async () => {
+      await stopProcesses();
+      await serverDirectory.remove();
+    });
+
     beforeEach(async () => {
       directory = await temporaryDirectory();
-      const identities = [{ name: 'synod', credentials: [credentials], actions: ['Admin'] }];
-      await writeFile(path('s3.json'), JSON.stringify({ identities }));
-      await mkdir(path('s3'));
-      const flags = `-ip=127.0.0.1 -dir=${path('s3')} -master.volumeSizeLimitMB=256 -volume.max=20 -s3 -s3.config=${path('s3.json')}`;
-      const server = new TestProcess(['build/apps/bucket/newest/bin/weed', 'server', ...flags.split(' ')]);
       await setUp('old');
       const create = 'mkdir :s3:synod-backups --low-level-retries 1';
       await server.until('it has a bucket', () => rclone(create).then(() => true));
+      await rclone('delete :s3:synod-backups');
     });
 
     afterEach(async () => {
       for (const cluster of clusters) await cluster.close();
       clusters = [];
-      await stopProcesses();
       await directory.remove();
     });
 
@@ -179,11 +192,18 @@ for (const version of ['oldest', 'newest'])
       let count = 0;
       const load = { isOn: true };
       const write = async () => {
-        for (; load.isOn; count += 1)
+        for (; load.isOn; count += 1) {
           await old.client(2).put(put(`plain/${count}`, randomBytes(4000).toString('hex')));
+          await sleep(20);
+        }
       };
       const copyAroundMistake = async () => {
-        for (const endMs = Date.now() + 12_000; Date.now() < endMs;) await copy();
+        const backupCount = async () =>
+          (await readdir(path('old', 'backups'))).filter((name) => name.endsWith('.db')).length;
+        await until('the copies have met 100 writes and two further backups', hangLimitMs, async () => {
+          await copy();
+          return (count >= 100 && (await backupCount()) >= 3) || undefined;
+        });
         await old.client(2).put(put('color', 'green'));
         await sleep(1000);
         const time = new Date().toISOString();

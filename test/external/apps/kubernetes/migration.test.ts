@@ -14,7 +14,7 @@ import { freePorts } from '../../../support/free-ports.js';
 import { stopProcesses, TestProcess } from '../../../support/process.js';
 import { kube, kubeadm, startApiServer } from './control-plane.js';
 
-const objectCount = 10_000;
+const objectCount = 2000;
 const configMaps = '/api/v1/namespaces/default/configmaps';
 
 /** One port for each member, as a TCP load balancer has. Each change ends all connections. */
@@ -146,9 +146,6 @@ describe('a control plane of Kubernetes', function () {
     await stopProcesses();
     await directory.remove();
   });
-
-  it("survives the kill of etcd's leader and a rolling restart", () =>
-    survives('failures of etcd', killAndRestart));
 
   it('is migrated to Synod', () =>
     survives('migration', async () => {

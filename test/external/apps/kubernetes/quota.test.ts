@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { flaggedCluster } from '../../../system/processes/flagged-cluster.js';
+import { flaggedCluster, type FlaggedCluster } from '../../../system/processes/flagged-cluster.js';
 import { runProgram } from '../../../support/etcd-members.js';
 import { stopProcesses, TestProcess } from '../../../support/process.js';
 import { runClient } from '../../../support/run-client.js';
@@ -22,29 +22,65 @@ interface Lease {
   readonly spec: { holderIdentity: string; renewTime: string; leaseTransitions: number };
 }
 
-describe('a flood of Events', function () {
+describe('a control plane of Kubernetes with quotas', function () {
   this.timeout(600_000);
+  let cluster: FlaggedCluster;
+  let api: Awaited<ReturnType<typeof startApiServer>>;
 
-  it('stops at its quota, while pods are created and the controller manager keeps its lead', async () => {
-    const cluster = await flaggedCluster([]);
+  before(async () => {
+    cluster = await flaggedCluster([]);
+    // Without the quota of its prefix, the flood would soon fill this one.
+    await Promise.all([
+      cluster.start([1, 2, 3], ['--quota-backend-bytes', `${16 * 2 ** 20}`]),
+      kubeadm(cluster.path),
+    ]);
+    api = await startApiServer(cluster.path, [
+      `--etcd-servers=${cluster.addresses.map((address) => `http://${address}`).join()}`,
+    ]);
+    await api.call('POST', `${namespace}/serviceaccounts`, { metadata: { name: 'default' } });
+  });
+  after(async () => {
+    await stopProcesses();
+    await cluster.close();
+  });
+
+  it('deletes pods at their quota with headroom, which admits no new pod', async () => {
+    const quota = async (line: string) => {
+      const words = ['quota', 'set', '/registry/pods/', ...line.split(' '), '--json'];
+      const { exitCode, stdout } = await runClient([...words, '--endpoints', cluster.addresses.join()]);
+      expect(exitCode, stdout).to.equal(0);
+      return (JSON.parse(stdout) as { quotas: [{ uses: [{ bytes: number }] }] }).quotas[0].uses[0];
+    };
+    const create = (name: string) => api.call('POST', `${namespace}/pods`, { metadata: { name }, spec });
+    const kubectl = (line: string) => runProgram(api.kubectl(line));
+    for (let index = 0; index < 10; index += 1) await create(`web-${index}`);
+    const { bytes } = await quota('--bytes 1GiB');
+    await quota(`--bytes ${bytes}`);
+    expect(await kubectl('delete pod web-0').catch(String)).to.include('quota exceeded');
+
+    await quota('--headroom 16MiB');
+    expect(await create('new').catch(String)).to.include('quota exceeded');
+    expect(await kubectl('delete pod web-0')).to.include('deleted');
+    await create('new');
+
+    // The prefix is far above this limit, and each deletion must refill the headroom for the next.
+    await quota('--bytes 1 --headroom 20');
+    await kubectl('delete pods --all');
+    expect(await api.call('GET', `${namespace}/pods`)).to.include('"items":[]');
+    await quota('--bytes 1GiB');
+  });
+
+  it('stops a flood of Events, while pods are created and the controller manager keeps its lead', async () => {
     const synod = (line: string) => runClient([...line.split(' '), '--endpoints', cluster.addresses.join()]);
     let isOver = false;
     try {
-      // Without the quota of its prefix, the flood would soon fill this one.
-      await Promise.all([
-        cluster.start([1, 2, 3], ['--quota-backend-bytes', `${16 * 2 ** 20}`]),
-        kubeadm(cluster.path),
-      ]);
-      const api = await startApiServer(cluster.path, [
-        `--etcd-servers=${cluster.addresses.map((address) => `http://${address}`).join()}`,
-      ]);
       const set = await synod('quota set /registry/events/ --bytes 8MiB --write-rate 2MiB');
       expect(set.exitCode, set.stderr).to.equal(0);
       const manager = new TestProcess([kube('kube-controller-manager'), api.config, '--secure-port=0']);
       const untilHas = (path: string, text: string) =>
         manager.until(`${path} has ${text}`, async () => (await api.call('GET', path)).includes(text));
       const lease = async () => (JSON.parse(await api.call('GET', leasePath)) as Lease).spec;
-      await untilHas(`${namespace}/serviceaccounts`, '"default"');
+      await untilHas(leasePath, '"holderIdentity"');
       const { holderIdentity } = await lease();
 
       let lastError = '';
@@ -73,48 +109,6 @@ describe('a flood of Events', function () {
       expect((await synod('quota list')).stdout).to.match(/(99|100)% .* 8MiB of 8MiB/);
     } finally {
       isOver = true;
-      await stopProcesses();
-      await cluster.close();
-    }
-  });
-});
-
-describe('pods at their quota', function () {
-  this.timeout(600_000);
-
-  it('can be deleted with headroom, which admits no new pod', async () => {
-    const cluster = await flaggedCluster([]);
-    const quota = async (line: string) => {
-      const words = ['quota', 'set', '/registry/pods/', ...line.split(' '), '--json'];
-      const { exitCode, stdout } = await runClient([...words, '--endpoints', cluster.addresses.join()]);
-      expect(exitCode, stdout).to.equal(0);
-      return (JSON.parse(stdout) as { quotas: [{ uses: [{ bytes: number }] }] }).quotas[0].uses[0];
-    };
-    try {
-      await Promise.all([cluster.start([1, 2, 3], []), kubeadm(cluster.path)]);
-      const api = await startApiServer(cluster.path, [
-        `--etcd-servers=${cluster.addresses.map((address) => `http://${address}`).join()}`,
-      ]);
-      const create = (name: string) => api.call('POST', `${namespace}/pods`, { metadata: { name }, spec });
-      const kubectl = (line: string) => runProgram(api.kubectl(line));
-      await api.call('POST', `${namespace}/serviceaccounts`, { metadata: { name: 'default' } });
-      for (let index = 0; index < 10; index += 1) await create(`web-${index}`);
-      const { bytes } = await quota('--bytes 1GiB');
-      await quota(`--bytes ${bytes}`);
-      expect(await kubectl('delete pod web-0').catch(String)).to.include('quota exceeded');
-
-      await quota('--headroom 16MiB');
-      expect(await create('new').catch(String)).to.include('quota exceeded');
-      expect(await kubectl('delete pod web-0')).to.include('deleted');
-      await create('new');
-
-      // The prefix is far above this limit, and each deletion must refill the headroom for the next.
-      await quota('--bytes 1 --headroom 20');
-      await kubectl('delete pods --all');
-      expect(await api.call('GET', `${namespace}/pods`)).to.include('"items":[]');
-    } finally {
-      await stopProcesses();
-      await cluster.close();
     }
   });
 });

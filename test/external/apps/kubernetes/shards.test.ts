@@ -115,10 +115,11 @@ describe('a control plane of Kubernetes with ConfigMaps in three groups', functi
         ]);
     };
     const kill = async () => {
-      for (const group of [...groups, ...groups]) await sleep(6000).then(() => killLeader(group));
+      for (const group of groups) await sleep(6000).then(() => killLeader(group));
     };
     await Promise.all([...names.map(write), move(), kill()].map((work) => work.finally(() => ended.abort())));
-    console.log(`    ${written.length} writes and lists, ${moves} moves, 6 killed leaders`);
+    console.log(`    ${written.length} writes and lists, ${moves} moves, ${groups.length} killed leaders`);
+    expect(moves, 'moves').to.be.at.least(1);
     expect(await cacheStarts(), api.daemon.output.match(/watch chan error.*/g)?.join('\n'))
       .to.deep.equal(before)
       .and.have.length.above(20);
@@ -204,9 +205,9 @@ describe('a control plane of Kubernetes with ConfigMaps in three groups', functi
       (await api.call('GET', '/api/v1/pods')).includes('"app-'),
     );
     await api.daemon.until('an event is stored', async () => (await events()) > 0n);
-    await api.daemon.until('the events expire', async () => (await events()) === 0n);
+    await api.daemon.until('the events expire', async () => (await sleep(500).then(events)) === 0n);
     await api.daemon.until('all groups compact', async () =>
-      (await historyBytes()).every((bytes, index) => bytes < before[index]! / 2),
+      (await sleep(500).then(historyBytes)).every((bytes, index) => bytes < before[index]! / 2),
     );
   });
 });

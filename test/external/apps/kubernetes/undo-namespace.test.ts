@@ -120,6 +120,13 @@ describe('a deleted namespace of Kubernetes', function () {
       await manager.until('all objects exist', async () => (await objects()).length === 12);
       const before = await objects();
       await archivedThrough(archive, await revision());
+      const du = await synod(['du', '--limit', '100']);
+      for (const kind of ['configmaps', 'services/specs', 'apiregistration.k8s.io/apiservices'])
+        expect(du.stdout).to.include(`"/registry/${kind}/"`);
+      const watch = new TestProcess(
+        api.kubectl('get services --namespace shop --watch --output-watch-events'),
+      );
+      await watch.printed('stdout', /ADDED +web/);
 
       await kubectl('delete namespace shop shop-old');
       await untilVolumeIs('Released');
@@ -135,12 +142,14 @@ describe('a deleted namespace of Kubernetes', function () {
       const written = await runClient(/^ {2}synod (.*)$/m.exec(preview.stdout)![1]!.split(' '));
       expect(written.exitCode, written.stderr).to.equal(0);
       expect(await objects()).to.deep.equal(before);
+      await watch.printed('stdout', /DELETED +web[^]*ADDED +web/);
       const restarted = startManager();
 
       await untilVolumeIs('Bound');
       await sleep(60_000);
       await restarted.until('it still runs', () => true);
       expect(await objects()).to.deep.equal(before);
+      await kubectl('label service web usable=yes');
       expect(await kubectl('get namespaces')).not.to.include('shop-old');
       expect((await synod(['backup', 'verify', archive])).stdout).to.include('equals the cluster');
     } finally {
