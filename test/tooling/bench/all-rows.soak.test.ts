@@ -3,8 +3,22 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { rowNames } from '../../../bench/workloads.js';
+import { rowNames, selectSeries } from '../../../bench/workloads.js';
+import { inTurn } from '../../support/in-turn.js';
 import { temporaryDirectory } from '../../system/processes/temporary-directory.js';
+
+/** The parts of the benchmark take turns. SYNOD_SEEDS=6 runs all. */
+const turns = 6;
+
+/** The parts that print a table of their own. Bold marks a worse figure, and is removed before the comparison. */
+const tables = [
+  { name: 'failover', row: /^\| [\d,]+ ms +(\| +[\d,.]+ \(\S+\) ){2}\|$/gm, count: 2 },
+  { name: 'engine-failover', row: /^\|.*paxos` +\| +[\d,.]+ \(\S+\) \| +– \|$/gm, count: 4 },
+  { name: 'sick-member', row: /^\|.*: (leader|follower) +(\| +([\d,.]+|\d+ % fail) ){2}\|$/gm, count: 10 },
+  { name: 'volumes', row: /^\|.* MB\/s +(\| +[\d,.]+ \/ [\d,.]+ ){2}\|$/gm, count: 2 },
+  { name: 'bulk', row: /^\| [A-Za-z ]+(\| +\d+\.\d+ ){2}\| +\d+\.\d\d \|$/gm, count: 4 },
+  { name: 'command', row: /^\| [A-Z][^|]+(\| +[\d,.]+ \(\d+\.\d\d\) ){2}\|$/gm, count: 5 },
+];
 
 describe('the benchmark', () => {
   /** Returns the exit code and the page. */
@@ -33,20 +47,31 @@ describe('the benchmark', () => {
     }
   }
 
-  it('measures each part on Synod and etcd, and removes their data', async () => {
-    const { exitCode, progress, text } = await runSmall([]);
+  /** Returns the page of a run that must succeed. */
+  async function measure(names: readonly string[]): Promise<{ progress: string; text: string }> {
+    const { exitCode, progress, text } = await runSmall(['--only', names.join()]);
     expect(exitCode, progress).to.equal(0);
-    expect(text.match(/^\|(?!.*IOPS).*\d \/ \d/gm)).to.have.length(rowNames.length);
-    expect(text).to.match(/^\| Get, 500 kB +\|[^|]+(\| +\**\d+\.\d\d\** ){2}\|/m);
-    expect(text.match(/^\| [\d,]+ ms +(\| +[\d,.]+ \(\S+\) ){2}\|$/gm)).to.have.length(2);
-    expect(text).to.match(/^\| Get, 500 kB +(\| +[\d,.]+ ){3}\|$/m);
-    expect(text.match(/^\| [A-Za-z ]+(\| +\**\d+\.\d+\** ){2}\| +\**\d+\.\d\d\** \|$/gm)).to.have.length(4);
-    expect(text.match(/^\|.*: (leader|follower) +(\| +([\d,.]+|\d+ % fail) ){2}\|$/gm)).to.have.length(10);
-    expect(text.match(/^\| [A-Z][^|]+(\| +[\d,.]+ \(\d+\.\d\d\) ){2}\|$/gm)).to.have.length(5);
-    const volumeRows = text.match(/^\|.* MB\/s +(\| +[\d,.]+ \/ [\d,.]+ ){2}\|$/gm) ?? [];
-    expect(volumeRows).to.have.length(progress.includes('volumes: left out') ? 0 : 2);
     expect(text).not.to.match(/NaN|∞|Infinity|\b0\.0\b|Not finished/);
-  });
+    return { progress, text };
+  }
+
+  for (const { rows } of inTurn(selectSeries(rowNames, 1), turns)) {
+    const names = rows.map(({ name }) => name);
+    it(`measures ${names.join(', ')} on Synod and etcd, and removes their data`, async () => {
+      const { text } = await measure(names);
+      expect(text.match(/^\|.*\d \/ \d/gm)).to.have.length(names.length);
+      if (!names.includes('get-500k')) return;
+      expect(text).to.match(/^\| Get, 500 kB +\|[^|]+(\| +\**\d+\.\d\d\** ){2}\|/m);
+      expect(text).to.match(/^\| Get, 500 kB +(\| +\**[\d,.]+\** ){3}\|$/m);
+    });
+  }
+
+  for (const { name, row, count } of inTurn(tables, turns))
+    it(`measures ${name}, and removes the data`, async () => {
+      const { progress, text } = await measure([name]);
+      const rows = text.replaceAll('**', '').match(row) ?? [];
+      expect(rows, text).to.have.length(progress.includes('volumes: left out') ? 0 : count);
+    });
 
   it('keeps the earlier rows, and runs the later parts, if a member dies', async () => {
     const { exitCode, text } = await runSmall(['--baseline', '.', '--only', 'put,failover'], (line, pid) => {
