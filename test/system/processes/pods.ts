@@ -3,11 +3,13 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Clerk } from '../../../src/client/clerk.js';
 import { peerAddressOf } from '../../../src/server/addresses.js';
+import { runCommandLine } from '../../cli/fake-terminal.js';
 import { FakeKubernetes } from '../../support/fake-kubernetes.js';
 import { freePorts } from '../../support/free-ports.js';
+import { runClient } from '../../support/run-client.js';
 import { hangLimitMs } from '../../support/run-settings.js';
 import { until } from '../../support/until.js';
-import { killCommands, runCommand, RunningCommand } from './command.js';
+import { killCommands, RunningCommand } from './command.js';
 import { temporaryDirectory, type TemporaryDirectory } from './temporary-directory.js';
 
 const seats = [1, 2, 3, 4, 5];
@@ -30,7 +32,7 @@ export class Pods {
       await freePorts(seats.length),
     );
     await pods.kubernetes.listen();
-    expect((await runCommand(['certs', pods.path('tls')])).exit).to.equal(0);
+    expect((await runCommandLine(['certs', pods.path('tls')])).exitCode).to.equal(0);
     return pods;
   }
 
@@ -123,7 +125,7 @@ export class Pods {
   }
 
   client(seat: number, ...words: string[]) {
-    return runCommand([...words, ...this.#clientFlags(this.address(seat), 'client')]);
+    return runClient([...words, ...this.#clientFlags(this.address(seat), 'client')]);
   }
 
   /** Waits until the cluster has exactly these members, all of them voters. */

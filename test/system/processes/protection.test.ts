@@ -10,12 +10,13 @@ import { withFile } from '../../../src/etcd-data/file.js';
 import { peerAddressOf } from '../../../src/server/addresses.js';
 import { EtcdClient, failure, put, range } from '../../api/etcd/etcd-client.js';
 import { archivedThrough } from '../../backup/archive/archived-cluster.js';
+import { runCommandLine } from '../../cli/fake-terminal.js';
 import { freePorts } from '../../support/free-ports.js';
 import { runClient } from '../../support/run-client.js';
 import { hangLimitMs } from '../../support/run-settings.js';
 import { until } from '../../support/until.js';
 import { callAt, enableAuth, loggedIn, shopRange, tokenOf } from '../../support/users.js';
-import { killCommands, runCommand, RunningCommand } from './command.js';
+import { killCommands, RunningCommand } from './command.js';
 import { noDeadPings } from './primary-backup.js';
 import { temporaryDirectory, type TemporaryDirectory } from './temporary-directory.js';
 
@@ -150,7 +151,7 @@ describe('a protected cluster', () => {
   });
 
   it('serves no client at a server of primary-backup that lacks the access file', async () => {
-    expect((await runCommand(['certs', pathOf('tls')])).exit).to.equal(0);
+    expect((await runCommandLine(['certs', pathOf('tls')])).exitCode).to.equal(0);
     const tls = (flag: string, name: string) =>
       Object.entries({ cert: `${name}.crt`, key: `${name}.key`, ca: 'ca.crt' }).flatMap(([part, file]) => [
         `${flag}-${part}`,
@@ -210,7 +211,7 @@ describe('a protected cluster', () => {
         expect(bucket.get('authEnabled'), 'etcd would not start open').to.deep.equal(Buffer.of(1));
       }
       const place = ['--id', '1', '--peers', peersOf(1), '--data-dir', pathOf('restored')];
-      const { stderr } = await runCommand(['snapshot', 'restore', pathOf('backup'), ...place]);
+      const { stderr } = await runCommandLine(['snapshot', 'restore', pathOf('backup'), ...place]);
       const cluster = ['--cluster-id', /--cluster-id (\S+)/.exec(stderr)![1]!];
 
       await launch(1, peersOf(1), cluster, 'restored');
@@ -221,7 +222,7 @@ describe('a protected cluster', () => {
     });
 
   it('serves no client at a replica that has lost --tls-ca, if only certificates protect it', async () => {
-    await runCommand(['certs', pathOf('tls')]);
+    await runCommandLine(['certs', pathOf('tls')]);
     const file = (name: string) => pathOf(`tls/${name}`);
     const open = [
       '--listen',
@@ -274,7 +275,7 @@ describe('a protected cluster', () => {
   it('is protected in a restore to a moment before it got the mark', async () => {
     const backups = ['--backup-dir', pathOf('backups'), '--backup-archive'];
     const restore = (name: string, revision: bigint) =>
-      runCommand([
+      runCommandLine([
         'snapshot',
         'restore',
         pathOf('backups'),
@@ -306,7 +307,7 @@ describe('a protected cluster', () => {
     await untilMarked(1);
     await asOperator(1, 'snapshot', 'save', pathOf('backup'));
     const place = ['--data-dir', pathOf('dev'), '--replicas', '1', '--port', at(3).split(':')[1]!];
-    const { stderr } = await runCommand(['snapshot', 'restore', pathOf('backup'), ...place]);
+    const { stderr } = await runCommandLine(['snapshot', 'restore', pathOf('backup'), ...place]);
     expect(stderr).to.include(`dev ${place.join(' ')} --access FILE`);
     await new RunningCommand(['dev', ...place, ...access]).printed('stdout', /ready/);
     expect((await asOperator(3, 'get', 'secret')).stdout).to.equal('value\n');

@@ -8,14 +8,13 @@ import { revisionAt } from '../../../src/replica/clock-revision.js';
 import { peerAddressOf } from '../../../src/server/addresses.js';
 import { put } from '../../api/etcd/etcd-client.js';
 import { archivedThrough } from '../../backup/archive/archived-cluster.js';
+import { runClient } from '../../support/run-client.js';
 import { callAt, enableAuth, passwordOf } from '../../support/users.js';
-import { runCommand } from './command.js';
 import { Pods } from './pods.js';
 
 const all = [1, 2, 3];
 
-describe('a new cluster of seats without TLS', function () {
-  this.timeout(120_000);
+describe('a new cluster of seats without TLS', () => {
   let pods: Pods;
   before(async () => (pods = await Pods.create()));
   after(() => pods.close());
@@ -26,7 +25,7 @@ describe('a new cluster of seats without TLS', function () {
 
   const backupsOf = (seat: number) => pods.path(seat, 'backups/synod');
   const client = (seat: number, ...words: string[]) =>
-    runCommand([...words, '--endpoints', pods.address(seat)]);
+    runClient([...words, '--endpoints', pods.address(seat)]);
   const waits = (seat: number, reason: RegExp) => pods.process(seat).printed('stderr', reason);
 
   function start(seat: number, flags: readonly string[] = [], environment = {}): void {
@@ -47,10 +46,11 @@ describe('a new cluster of seats without TLS', function () {
     before(async () => {
       for (const seat of all) start(seat);
       await pods.ready(...all);
-      expect((await client(1, 'put', 'key', 'early')).exit).to.equal(0);
+      expect((await client(1, 'put', 'key', 'early')).exitCode).to.equal(0);
       await archivedThrough(backupsOf(1), 2);
       await pods.process(1).stop('SIGTERM');
-      for (const value of ['middle', 'last']) expect((await client(2, 'put', 'key', value)).exit).to.equal(0);
+      for (const value of ['middle', 'last'])
+        expect((await client(2, 'put', 'key', value)).exitCode).to.equal(0);
       for (const seat of [2, 3]) await archivedThrough(backupsOf(seat), 4);
       await Promise.all([2, 3].map((seat) => pods.process(seat).stop('SIGTERM')));
       for (const seat of all) {
@@ -146,7 +146,7 @@ describe('a new cluster of seats without TLS', function () {
     const advice = ['member', 'reserve', peerAddressOf(pods.address(3))];
     expect(pods.process(3).stderr).to.include(advice.join(' '));
     const reserved = await client(1, ...advice, '--token-file', pods.path('token'));
-    expect(reserved.exit, reserved.stderr).to.equal(0);
+    expect(reserved.exitCode, reserved.stderr).to.equal(0);
     await pods.ready(3);
   });
 
@@ -154,17 +154,17 @@ describe('a new cluster of seats without TLS', function () {
     const file = pods.path('users.synod');
     pods.run(1, ['--id', '1', '--peers', `1=${peerAddressOf(pods.address(1))}`, '--in-memory']);
     await pods.process(1).printed('stdout', /replica 1/);
-    expect((await client(1, 'put', 'shop/key', 'value')).exit).to.equal(0);
+    expect((await client(1, 'put', 'shop/key', 'value')).exitCode).to.equal(0);
     await enableAuth(callAt(pods.address(1)));
     writeFileSync(pods.path('password'), passwordOf('root'));
     const root = ['--user', 'root', '--password-file', pods.path('password')];
-    expect((await client(1, 'snapshot', 'save', file, ...root)).exit).to.equal(0);
+    expect((await client(1, 'snapshot', 'save', file, ...root)).exitCode).to.equal(0);
     await pods.kill(1);
     for (const seat of all) start(seat, ['--restore-from', file]);
     await waits(2, /member reserve|"listening"/);
     expect(pods.process(2).stderr).not.to.include('member reserve');
     await pods.ready(...all);
     expect((await client(3, 'get', 'shop/key', ...root)).stdout).to.include('value');
-    expect((await client(3, 'get', 'shop/key')).exit).to.equal(exitCodes.refused);
+    expect((await client(3, 'get', 'shop/key')).exitCode).to.equal(exitCodes.refused);
   });
 });

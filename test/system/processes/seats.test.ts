@@ -4,12 +4,10 @@ import { expect } from 'chai';
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { compareStamps, listFiles, suffixes } from '../../../src/backup/archive/names.js';
 import { exitCodes } from '../../../src/cli/errors.js';
+import { runCommandLine } from '../../cli/fake-terminal.js';
 import { whileAppending } from '../../support/appenders.js';
-import { runCommand } from './command.js';
 import { callKinds, HangFiles } from './hang-files.js';
 import { Pods } from './pods.js';
-
-const limitMs = 120_000;
 
 /** The tests of a suite build on each other. */
 function podsOfSuite(): () => Pods {
@@ -28,7 +26,7 @@ async function underLoad(pods: Pods, disturb: () => Promise<void>): Promise<void
 }
 
 describe('the pods of a StatefulSet', function () {
-  this.timeout(limitMs).bail(true);
+  this.bail(true);
   const podsOf = podsOfSuite();
   const greeting = async (seat: number) => (await podsOf().client(seat, 'get', 'greeting')).stdout.trim();
 
@@ -50,14 +48,14 @@ describe('the pods of a StatefulSet', function () {
     await pods.process(1).until('the founder has a majority', () => pods.probe(1, '/health'));
     expect(await pods.probe(1)).to.equal(false);
     for (const seat of [1, 2])
-      expect((await pods.client(seat, 'put', 'early', 'x', '--timeout', '1s')).exit).to.equal(
+      expect((await pods.client(seat, 'put', 'early', 'x', '--timeout', '1s')).exitCode).to.equal(
         exitCodes.unreachable,
       );
     await pods.kill(3);
     pods.start([3]);
     await pods.ready(1, 2, 3);
     await pods.expectMembers(1, [1, 2, 3]);
-    expect((await pods.client(1, 'put', 'greeting', 'hello')).exit).to.equal(0);
+    expect((await pods.client(1, 'put', 'greeting', 'hello')).exitCode).to.equal(0);
   });
 
   it('delay the upgrade of a pod while another is down', async () => {
@@ -117,7 +115,7 @@ describe('the pods of a StatefulSet', function () {
 
   it('found no empty cluster beside backups', async () => {
     const pods = podsOf();
-    expect((await pods.client(3, 'put', 'greeting', 'last')).exit).to.equal(0);
+    expect((await pods.client(3, 'put', 'greeting', 'last')).exitCode).to.equal(0);
     await pods.process(3).until('the write is archived', async () => {
       const { stdout } = await pods.client(3, 'backup', 'verify', pods.path(3, 'backups/synod'), '--json');
       const { stdout: written } = await pods.client(3, 'history', 'greeting', '--json');
@@ -174,7 +172,7 @@ describe('the pods of a StatefulSet', function () {
 });
 
 describe('machines with --auto-join', function () {
-  this.timeout(limitMs).bail(true);
+  this.bail(true);
   const podsOf = podsOfSuite();
   const start = (seat: number, ...flags: string[]) =>
     podsOf().run(seat, [...podsOf().flags(seat, 3), '--auto-join', ...flags]);
@@ -183,7 +181,7 @@ describe('machines with --auto-join', function () {
     const pods = podsOf();
     for (const seat of [1, 2, 3]) pods.run(seat, pods.flags(seat, 3));
     await pods.ready(1, 2, 3);
-    expect((await pods.client(1, 'put', 'greeting', 'hello')).exit).to.equal(0);
+    expect((await pods.client(1, 'put', 'greeting', 'hello')).exitCode).to.equal(0);
     await pods.lose(3, 'data');
     start(3);
     await pods.process(3).until('the learner serves', () => pods.probe(3, '/health'));
@@ -198,7 +196,7 @@ describe('machines with --auto-join', function () {
 
   it('stay out after an operator has removed them', async () => {
     const pods = podsOf();
-    expect((await pods.client(1, 'member', 'remove', '4')).exit).to.equal(0);
+    expect((await pods.client(1, 'member', 'remove', '4')).exitCode).to.equal(0);
     expect((await pods.process(3).exited).exit).to.equal(exitCodes.removed);
     start(3);
     expect((await pods.process(3).exited).exit).to.equal(exitCodes.removed);
@@ -216,7 +214,7 @@ describe('machines with --auto-join', function () {
 
   it('start from directories that an operator has restored', async () => {
     const pods = podsOf();
-    expect((await pods.client(1, 'snapshot', 'save', pods.path('saved'))).exit).to.equal(0);
+    expect((await pods.client(1, 'snapshot', 'save', pods.path('saved'))).exitCode).to.equal(0);
     for (const seat of [1, 2, 3]) await pods.lose(seat, 'data');
     for (const seat of [1, 2, 3]) {
       const member = pods
@@ -224,7 +222,9 @@ describe('machines with --auto-join', function () {
         .flatMap((word, index, words) =>
           ['--id', '--peers', '--data-dir'].includes(word) ? [word, words[index + 1]!] : [],
         );
-      expect((await runCommand(['snapshot', 'restore', pods.path('saved'), ...member])).exit).to.equal(0);
+      expect(
+        (await runCommandLine(['snapshot', 'restore', pods.path('saved'), ...member])).exitCode,
+      ).to.equal(0);
       start(seat);
     }
     await pods.ready(1, 2, 3);
@@ -280,8 +280,12 @@ describe('machines with --auto-join', function () {
       [3, '--auto-join --restore-from x --restore-on 4', 'an id of --peers'],
       [3, '--auto-join --stateful-set x', 'in a pod'],
     ] as const) {
-      const { exit, stderr } = await runCommand(['serve', ...pods.flags(1, count), ...flags.split(' ')]);
-      expect(exit, stderr).to.equal(exitCodes.usage);
+      const { exitCode, stderr } = await runCommandLine([
+        'serve',
+        ...pods.flags(1, count),
+        ...flags.split(' '),
+      ]);
+      expect(exitCode, stderr).to.equal(exitCodes.usage);
       expect(stderr).to.include(advice);
     }
   });
