@@ -1,4 +1,10 @@
-import { clientId, type Request, type Result, type WriteOperation } from '../../src/state/operation.js';
+import {
+  clientId,
+  type Request,
+  type Result,
+  type Session,
+  type WriteOperation,
+} from '../../src/state/operation.js';
 import { Store } from '../../src/state/upgrade/store.js';
 import { serve, type Served } from './served.js';
 import { serveFakeStore } from './execute.js';
@@ -20,6 +26,8 @@ export interface LyingStore {
   readonly addresses: readonly string[];
   /** Number of operations at each address. */
   readonly counts: readonly number[];
+  /** Number of keys that have been written. */
+  readonly keyCount: number;
   lie: Lie | undefined;
   /** Number of operations that the store still answers. Later ones receive no answer. */
   answers: number;
@@ -35,12 +43,24 @@ class Liar {
   readonly #store = new Store();
   readonly #previous = new Map<string, string>();
   readonly #repeats: (WriteOperation | undefined)[] = [];
+  /** On a busy machine, a client repeats a write whose response is late. */
+  readonly #results = new Map<string, Result>();
   #turn = 0;
+  #sessions = 0;
+
+  get keyCount(): number {
+    return this.#previous.size;
+  }
 
   #lies(kind: Lie['kind']): boolean {
     if (this.lie?.kind !== kind) return false;
     this.#turn += 1;
     return this.#turn % this.lie.every === 0;
+  }
+
+  openSession(): Result {
+    this.#sessions += 1;
+    return { kind: 'session-opened', clientId: clientId(this.#sessions) };
   }
 
   get(key: string): Result {
@@ -49,7 +69,15 @@ class Liar {
     return this.#store.get({ kind: 'get', key });
   }
 
-  write(operation: WriteOperation): Result {
+  writeOnce(operation: WriteOperation, session: Session | undefined): Result {
+    if (session === undefined) return this.#write(operation);
+    const name = `${session.clientId} ${session.sequence}`;
+    const result = this.#results.get(name) ?? this.#write(operation);
+    this.#results.set(name, result);
+    return result;
+  }
+
+  #write(operation: WriteOperation): Result {
     const { kind, key } = operation;
     if (kind === 'append' && this.#lies('dropped-append')) return { kind };
     this.#repeats.push(kind === 'put' && this.#lies('repeated-put') ? operation : undefined);
@@ -73,6 +101,9 @@ export async function lyingStore(count = 1): Promise<LyingStore> {
   return {
     addresses: served.map(({ address }) => address),
     counts,
+    get keyCount() {
+      return liar.keyCount;
+    },
     get lie() {
       return liar.lie;
     },
@@ -92,18 +123,16 @@ export async function lyingStore(count = 1): Promise<LyingStore> {
 }
 
 /** Answers requests with the lies of `liar`, or not at all. */
-const executeAt = (liar: Liar, called: () => void) => {
-  let sessions = 0;
-  return (request: Request): Promise<Result> => {
-    if (request.kind === 'open-session') {
-      sessions += 1;
-      return Promise.resolve({ kind: 'session-opened', clientId: clientId(sessions) });
-    }
+const executeAt =
+  (liar: Liar, called: () => void) =>
+  (request: Request): Promise<Result> => {
+    if (request.kind === 'open-session') return Promise.resolve(liar.openSession());
     if (request.kind === 'close-session') return Promise.resolve({ kind: 'session-closed' });
     called();
     liar.answers -= 1;
     if (liar.answers < 0) return new Promise(() => undefined);
-    const { operation } = request;
-    return Promise.resolve(operation.kind === 'get' ? liar.get(operation.key) : liar.write(operation));
+    const { operation, session } = request;
+    return Promise.resolve(
+      operation.kind === 'get' ? liar.get(operation.key) : liar.writeOnce(operation, session),
+    );
   };
-};

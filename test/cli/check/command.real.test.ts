@@ -46,7 +46,11 @@ describe('synod check', () => {
     expect(stdout).to.match(/^clients +16$/m);
     expect(stdout).to.match(/^requests +\d+: \d+ get, \d+ put, \d+ append, \d+ puthash$/m);
     expect(stdout).to.match(/^keys +7 under "check-[0-9a-f]{8}\/"$/m);
-    expect(stdout).to.match(/^left in store +7 keys under "check-[0-9a-f]{8}\/"$/m);
+    // A slow run does not write all keys.
+    expect(stdout).to.match(
+      new RegExp(`^left in store +${store.keyCount} keys under "check-[0-9a-f]{8}/"$`, 'm'),
+    );
+    expect(store.keyCount).to.be.within(1, 7);
     expect(terminal.shown[0]).to.match(/^\ds of 1\.2s: \d+ responses \(\d+\/s\), longest pause \d+ms$/);
     expect(terminal.shown.at(-1)).to.equal('');
   });
@@ -74,8 +78,9 @@ describe('synod check', () => {
     it(`detects a violation: ${lie.kind}`, async () => {
       store.lie = lie;
       const terminal = new FakeTerminal();
-      const running = checking(['--duration', '10m', '--keys', '8', ...files()], terminal);
-      await untilEachEndpointHas(300);
+      const running = checking(['--duration', '10m', '--keys', '8', '--clients', '4', ...files()], terminal);
+      const requests = () => store.counts.reduce((sum, count) => sum + count);
+      await until('900 requests', hangLimitMs, () => requests() > 900 || undefined);
       terminal.interrupt();
       const { exitCode, stdout } = await running;
       expect(exitCode).to.equal(4);
