@@ -8,6 +8,7 @@ import { runCommand } from '../system/processes/command.js';
 import { temporaryDirectory } from '../system/processes/temporary-directory.js';
 import { startLocalCluster, type LocalCluster } from '../support/local-cluster.js';
 import { callAt, enableAuth, passwordOf } from '../support/users.js';
+import { FakeTerminal, runCommandLine } from './fake-terminal.js';
 
 // Synod stands in for etcd here. test/external/differential/fence.soak.test.ts has the real one.
 describe('the refusals of synod migrate', () => {
@@ -15,11 +16,16 @@ describe('the refusals of synod migrate', () => {
   let target: LocalCluster;
   const addressOf = ({ endpoints }: LocalCluster) => endpoints[0]!;
 
-  async function migrate(...flags: string[]): Promise<string> {
-    const words = ['migrate', '--from', addressOf(source), '--endpoints', addressOf(target), ...flags];
-    const { exit, stderr } = await runCommand(words, { input: '\n' });
-    return `${exit} ${stderr}`;
+  /** Presses Enter if the command asks for it. Returns the exit code and the messages. */
+  async function synod(...words: string[]): Promise<string> {
+    const terminal = new FakeTerminal('\n');
+    terminal.isInteractive = false;
+    const { exitCode, stderr } = await runCommandLine(words, terminal);
+    return `${exitCode} ${stderr}`;
   }
+
+  const migrate = (...flags: string[]): Promise<string> =>
+    synod('migrate', '--from', addressOf(source), '--endpoints', addressOf(target), ...flags);
 
   beforeEach(
     async () => ([source, target] = await Promise.all([startLocalCluster(1), startLocalCluster(1)])),
@@ -90,8 +96,8 @@ describe('the refusals of synod migrate', () => {
     const flags = ['--to', '127.0.0.1:1', '--endpoints', `${addressOf(source)},${addressOf(target)}`];
     try {
       for (const mode of [['--dry-run'], ['--abort'], ['--snapshot', join(directory.path, 'back.db')]]) {
-        const { exit, stderr } = await runCommand(['migrate-back', ...mode, ...flags]);
-        expect(`${exit} ${stderr}`, mode[0]).to.match(/^3 .*different clusters.*nothing was changed/);
+        const outcome = await synod('migrate-back', ...mode, ...flags);
+        expect(outcome, mode[0]).to.match(/^3 .*different clusters.*nothing was changed/);
       }
     } finally {
       await directory.remove();
@@ -111,9 +117,9 @@ describe('the refusals of synod migrate', () => {
     ];
     try {
       for (const mode of [['--dry-run'], []]) {
-        const { exit, stderr } = await runCommand(['migrate-back', ...mode, ...flags]);
-        expect(exit).to.equal(3);
-        expect(stderr).to.include(`cannot save a snapshot in ${missing}: no such file or directory`);
+        const outcome = await synod('migrate-back', ...mode, ...flags);
+        expect(outcome).to.match(/^3 /);
+        expect(outcome).to.include(`cannot save a snapshot in ${missing}: no such file or directory`);
       }
     } finally {
       await directory.remove();
