@@ -1,9 +1,18 @@
-import { setTimeout as sleep } from 'node:timers/promises';
+import { expect } from 'chai';
+import { readFileSync } from 'node:fs';
 import { startReplica } from '../../../src/index.js';
 import { temporaryDirectory } from '../../system/processes/temporary-directory.js';
 import { freePorts } from '../../support/free-ports.js';
 import { stopProcesses, TestProcess } from '../../support/process.js';
-import { hangLimitMs } from '../../support/run-settings.js';
+
+/** Runs an example whose calls time out after 15 s instead of a minute. */
+function runImpatient(name: string, ...words: string[]): TestProcess {
+  const path = `examples/${name}.mjs`;
+  const original = readFileSync(path, 'utf8');
+  const source = original.replace('new Clerk({ endpoints })', 'new Clerk({ endpoints, timeoutMs: 15_000 })');
+  expect(source).not.to.equal(original);
+  return new TestProcess([process.execPath, '--input-type=module', '--eval', source, path, ...words]);
+}
 
 describe('the examples that run until they are stopped', () => {
   afterEach(stopProcesses);
@@ -13,17 +22,16 @@ describe('the examples that run until they are stopped', () => {
     const [listen = '', address = ''] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
     const start = () =>
       startReplica({ id: 1, peers: [{ id: 1, address }], listen, dataDirectory: directory.path });
-    const run = (name: string, ...words: string[]) =>
-      new TestProcess([process.execPath, `examples/${name}.mjs`, ...words, listen]);
     let replica = await start();
-    const [job, instance] = [run('leader-job', 'one'), run('service-registry', 'one', 'url')];
+    const job = runImpatient('leader-job', 'one', listen);
+    const instance = runImpatient('service-registry', 'one', 'url', listen);
     const working = () =>
       Promise.all([job.printed('stdout', /completed/), instance.printed('stdout', /url/)]);
     await working().finally(() => replica.close());
-    await sleep(75_000);
+    for (const example of [job, instance]) await example.printed('stderr', /timed out/);
     job.stdout = instance.stdout = '';
     replica = await start();
     await working().finally(() => replica.close());
     await directory.remove();
-  }).timeout(3 * hangLimitMs);
+  });
 });
