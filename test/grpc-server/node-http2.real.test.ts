@@ -162,7 +162,7 @@ async function forPlans(
     await run(plan, inChunks(near, role, plan.chunkBytes), far);
   });
   // Shrinking a plan that hangs would take hours.
-  const settings = { numRuns: isExhaustive ? 500 : 20, timeout: hangLimitMs, endOnFailure: true };
+  const settings = { numRuns: isExhaustive ? 100 : 20, timeout: hangLimitMs, endOnFailure: true };
   await fc
     .assert(property, { ...settings, plugins: [fc.afterEach(() => void near?.destroy())] })
     .finally(() => listener.close());

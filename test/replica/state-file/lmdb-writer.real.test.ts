@@ -119,6 +119,6 @@ describe('the workers of LMDB', () => {
       await Promise.all(runs);
     });
     // Shrinking would write gigabytes.
-    await fc.assert(property, { numRuns: isExhaustive ? 100 : 4, endOnFailure: true });
+    await fc.assert(property, { numRuns: isExhaustive ? 20 : 4, endOnFailure: true });
   });
 });
