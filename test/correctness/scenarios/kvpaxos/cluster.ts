@@ -8,6 +8,7 @@ import {
   withCluster,
   type KeyValueClusterOptions,
 } from '../key-value-cluster.js';
+import { diskOptions, drawDisk, drawReads } from '../variant.js';
 
 export interface KvpaxosClusterOptions extends KeyValueClusterOptions {
   /** Attempt timeout of the clerks. Default: no limit within a scenario. */
@@ -22,12 +23,16 @@ export interface KvpaxosClusterOptions extends KeyValueClusterOptions {
 /** Replicas with the engine `paxos`. Calls of peers and of clients are lost alike; partitions affect servers only. */
 export class KvpaxosCluster extends KeyValueCluster {
   readonly faults: FaultModel;
+  readonly #hasDisks: boolean;
+  readonly #readOptions: Pick<StartReplicaOptions, 'reads'>;
 
   private constructor(
     directory: string,
     private readonly options: KvpaxosClusterOptions,
   ) {
     super(directory, options.serverCount, options.attemptTimeoutMs ?? noAttemptTimeoutMs);
+    this.#hasDisks = drawDisk(options.random);
+    this.#readOptions = drawReads(options.random);
     this.faults = new FaultModel(options.serverCount, options.random);
   }
 
@@ -52,9 +57,11 @@ export class KvpaxosCluster extends KeyValueCluster {
     this.faults.setAllUnreliable(false);
   }
 
-  protected override replicaOptions(server: number): Partial<StartReplicaOptions> {
+  protected override replicaOptions(server: number, directory: string): Partial<StartReplicaOptions> {
     return {
       engine: 'paxos',
+      ...diskOptions(directory, server, this.#hasDisks),
+      ...this.#readOptions,
       ...this.options.replicaOptions,
       injectFault: this.faults.injectFaultAt(server),
     };

@@ -9,7 +9,7 @@ import type { Random } from '../../../../src/runtime/random.js';
 import { hangLimitMs } from '../../../support/run-settings.js';
 import { FaultModel } from '../fault-model.js';
 import { disturbedMs, type Observed } from '../report.js';
-import { diskOptions } from '../variant.js';
+import { diskOptions, drawDisk } from '../variant.js';
 import { eventually } from '../wait-until.js';
 import { socketDirectory } from '../../../support/socket-directory.js';
 
@@ -44,11 +44,13 @@ export class PaxosCluster implements Observed {
   #startedCalls = 0;
   #completedCalls = 0;
   readonly #running = new Map<number, RunningPaxosPeer>();
+  readonly #hasDisks: boolean;
 
   private constructor(
     private readonly directory: string,
     private readonly options: PaxosClusterOptions,
   ) {
+    this.#hasDisks = drawDisk(options.random);
     this.faults = new FaultModel(options.peerCount, options.random);
   }
 
@@ -103,7 +105,7 @@ export class PaxosCluster implements Observed {
 
   async make(index: number): Promise<void> {
     const running = await makePaxosPeer({
-      ...diskOptions(this.directory, index),
+      ...diskOptions(this.directory, index, this.#hasDisks),
       peers: this.indices.map((member) => ({ id: member + 1, address: this.#address(member) })),
       me: index + 1,
       injectFault: this.#countingCalls(this.faults.injectFaultAt(index)),
