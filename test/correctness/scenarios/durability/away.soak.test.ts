@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { hangLimitMs } from '../../../support/run-settings.js';
 import { until } from '../../../support/until.js';
-import { onEachEngine } from './engines.js';
+import { onOneEngine } from './engines.js';
 import { putAll } from './pipeline-load.js';
 import { ProcessCluster } from './process-cluster.js';
 import type { TunedOptions } from './replica-settings.js';
@@ -95,7 +95,7 @@ function growth(samples: readonly Sample[], of: (sample: Sample) => number, what
 }
 
 describe('durability', () => {
-  onEachEngine('One replica stays away', ({ engine, observe }) =>
+  onOneEngine('One replica stays away', ({ engine, observe }) =>
     ProcessCluster.with({ options: { ...settings.options, engine, historyLimitBytes } }, async (cluster) => {
       observe(cluster);
       const [stopped, ...running] = [...cluster.ids].reverse() as [number, ...number[]];

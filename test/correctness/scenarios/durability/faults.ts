@@ -1,3 +1,4 @@
+import { readdirSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { EngineName } from '../../../../src/replica/engine/engine.js';
 import type { Random } from '../../../../src/runtime/random.js';
@@ -76,6 +77,16 @@ export const cutPower: Fault = async (cluster, random, workload) => {
   cluster.start(late);
 };
 
+/** Waits until each replica has a snapshot, from which its next start must recover. */
+export async function waitForSnapshots(cluster: ProcessCluster, workload: Workload): Promise<void> {
+  const hasSnapshot = (id: number): boolean =>
+    readdirSync(cluster.dataDirectory(id)).some((name) => /^snapshot-\d+$/.test(name));
+  await workload.untilAfter('snapshot', 'each replica has a snapshot', () => {
+    workload.expectNoFailure();
+    return cluster.ids.every(hasSnapshot) || undefined;
+  });
+}
+
 export const repeated = (fault: Fault, rounds: number): Fault[] =>
   Array.from({ length: rounds }, () => fault);
 
@@ -83,8 +94,8 @@ export interface FaultRun {
   readonly engine: EngineName;
   readonly settings: ClusterSettings;
   readonly faults: readonly Fault[];
-  /** Runs under load before the first fault. */
-  readonly prepare?: (cluster: ProcessCluster, workload: Workload) => Promise<void>;
+  /** Runs under load. */
+  readonly beforeLastFault?: (cluster: ProcessCluster, workload: Workload) => Promise<void>;
   readonly random: Random;
   readonly observe: Scenario['observe'];
 }
@@ -96,12 +107,12 @@ export const runWithFaults = ({
   faults,
   random,
   observe,
-  prepare,
+  beforeLastFault,
 }: FaultRun): Promise<void> =>
   ProcessCluster.with({ ...checkedCluster(engine), ...settings }, (cluster) =>
     Workload.during(observe(cluster), random, async (workload) => {
-      await prepare?.(cluster, workload);
-      for (const fault of faults) {
+      for (const [index, fault] of faults.entries()) {
+        if (index === faults.length - 1) await beforeLastFault?.(cluster, workload);
         await workload.progress(callsBetween);
         await workload.runFor(random.below(pauseLimitMs));
         await fault(cluster, random, workload);

@@ -9,6 +9,7 @@ import {
   type Point,
 } from './points.js';
 import type { Role } from './replica-settings.js';
+import type { LogEvent } from './workload.js';
 
 /** What a test does so that a replica reaches a point. */
 export type Situation =
@@ -31,12 +32,12 @@ export interface PointKill {
 export const titleOf = ({ point, situation, role }: PointKill): string =>
   `${point}${role === undefined ? '' : ` as ${role}`}, ${situation}`;
 
-/** A log is truncated during an absence only after a checkpoint, which takes a thousand slots. */
-export const isSlow = ({ situation }: PointKill): boolean => situation.includes('absence');
-
-/** Snapshots become rarer as the state grows, so only a young cluster reaches these points soon. */
-export const needsSnapshot = (kill: PointKill): boolean =>
-  isSlow(kill) || /snapshot|first-segment-recorded|segment-dropped/.test(kill.point);
+/** The rare event that precedes the point of a kill, in the running replicas. */
+export function eventBefore({ point, situation }: PointKill): LogEvent | undefined {
+  if (situation === 'during the absence of another') return 'truncation';
+  if (situation === 'after its absence') return undefined;
+  return /snapshot|first-segment-recorded|segment-dropped/.test(point) ? 'snapshot' : undefined;
+}
 
 const isRare = (point: Point): boolean => /snapshot|segment|round-synced|decide-/.test(point);
 

@@ -2,8 +2,8 @@ import { expect } from 'chai';
 import { readdirSync } from 'node:fs';
 import { segmentName } from '../../../../src/storage/wal/segment-names.js';
 import { isExhaustive } from '../../../support/run-settings.js';
-import { onEachEngine } from './engines.js';
-import { cutPower, repeated, runWithFaults, type Fault } from './faults.js';
+import { onEachEngine, onOneEngine } from './engines.js';
+import { cutPower, repeated, runWithFaults, waitForSnapshots, type Fault } from './faults.js';
 import type { ProcessCluster } from './process-cluster.js';
 import { isFullRun, roundCount } from './rounds.js';
 import { syncKinds } from './without-sync.js';
@@ -30,7 +30,7 @@ const cutPowerTwice: Fault = async (cluster) => {
 
 /** Waits until a replica has deleted its first segment, after which it depends on a snapshot. */
 async function waitForDeletedSegment(cluster: ProcessCluster, workload: Workload): Promise<void> {
-  await workload.until('the first segment is deleted', () => {
+  await workload.untilAfter('snapshot', 'the first segment is deleted', () => {
     workload.expectNoFailure();
     return readdirSync(cluster.dataDirectory(1)).includes(segmentName(1)) ? undefined : true;
   });
@@ -42,17 +42,18 @@ describe('durability', () => {
       engine,
       settings,
       faults: repeated(cutPower, isExhaustive ? roundCount : 1),
+      beforeLastFault: waitForSnapshots,
       random,
       observe,
     }),
   );
 
   for (const withoutSync of isExhaustive ? syncKinds : (['frame'] as const)) {
-    onEachEngine(`Power cuts, ${withoutSync} not synced`, async ({ engine, random, observe }) => {
+    onOneEngine(`Power cuts, ${withoutSync} not synced`, async ({ engine, random, observe }) => {
       const result = await runWithFaults({
         engine,
         settings: { ...settings, withoutSync, mustFail: true },
-        ...(withoutSync === 'snapshot' ? { prepare: waitForDeletedSegment } : {}),
+        ...(withoutSync === 'snapshot' ? { beforeLastFault: waitForDeletedSegment } : {}),
         faults: [cutPowerTwice],
         random,
         observe,

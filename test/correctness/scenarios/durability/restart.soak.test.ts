@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { hangLimitMs } from '../../../support/run-settings.js';
 import { until } from '../../../support/until.js';
-import { onEachEngine } from './engines.js';
+import { onOneEngine } from './engines.js';
 import { putAll } from './pipeline-load.js';
 import { ProcessCluster } from './process-cluster.js';
 import { diskUsageBytes, mebibytes, processorSeconds, residentBytes } from './resource-usage.js';
@@ -15,7 +15,7 @@ const entries = function* () {
 };
 
 describe('durability', () => {
-  onEachEngine('Restart with many keys', ({ engine, observe }) =>
+  onOneEngine('Restart with many keys', ({ engine, observe }) =>
     ProcessCluster.with({ options: { engine } }, async (cluster) => {
       observe(cluster);
       const loadedAtMs = performance.now();

@@ -34,7 +34,7 @@ class Writer {
     this.ownKey = `own-${number}`;
   }
 
-  async run(isRunning: () => boolean): Promise<void> {
+  async run(isRunning: () => boolean, pause: () => Promise<void>): Promise<void> {
     while (isRunning()) {
       const endpoints = shuffled(this.cluster.ids, this.random).map((id) => this.cluster.address(id));
       const clerk = new Clerk({ endpoints, timeoutMs: Infinity });
@@ -43,6 +43,7 @@ class Writer {
         for (let left = least + this.random.below(most - least); left > 0 && isRunning(); left -= 1) {
           await this.#call(clerk);
           this.cluster.operationCount += 1;
+          await pause();
         }
       } finally {
         await clerk.close();
@@ -77,13 +78,30 @@ class Writer {
 /** Enough for several checkpoints, even if each slot has a call of every clerk. */
 const untilLimitCalls = 100_000;
 
-/** 16 clerks that write and read while faults occur. No call may fail. */
+/** The length of the commands with which a test brings an event about. */
+const paddingBytes = {
+  /** A snapshot is due when the log has grown by as much as the history holds, which is up to 1 MiB. */
+  snapshot: 24 * 1024,
+  /** A truncation needs a checkpoint, which is due after 4 MiB within 64 slots, and otherwise only after 1,024 slots. */
+  truncation: 256 * 1024,
+} as const;
+
+export type LogEvent = keyof typeof paddingBytes;
+
+/** The pause after each call while the test waits for something else than calls, and the interval at which it can end early. */
+const slowPauseMs = { longest: 500, step: 25 };
+
+/**
+ * 16 clerks that write and read while faults occur. No call may fail. They run at full speed in `progress`, `until` and `runFor`, which
+ * precede the faults. Otherwise they slow down, which leaves the processor to the replicas that start.
+ */
 export class Workload {
   readonly #writers: readonly Writer[];
   readonly #ending = new AbortController();
   readonly #callLimits: CallLimits = { timeoutMs: hangLimitMs, signal: this.#ending.signal };
   #running: Promise<unknown> = Promise.resolve();
   #isRunning = false;
+  #isAtFullSpeed = false;
   #failure: { readonly error: unknown } | undefined;
 
   private constructor(
@@ -120,13 +138,30 @@ export class Workload {
     this.#running = Promise.all(
       this.#writers.map((writer) =>
         writer
-          .run(() => this.#isRunning)
+          .run(
+            () => this.#isRunning,
+            () => this.#pause(),
+          )
           .catch((error: unknown) => {
             this.#isRunning = false;
             this.#failure ??= { error };
           }),
       ),
     );
+  }
+
+  async #pause(): Promise<void> {
+    const { longest, step } = slowPauseMs;
+    for (let ms = 0; ms < longest && this.#isRunning && !this.#isAtFullSpeed; ms += step) await sleep(step);
+  }
+
+  async #atFullSpeed<Value>(wait: () => Promise<Value>): Promise<Value> {
+    this.#isAtFullSpeed = true;
+    try {
+      return await wait();
+    } finally {
+      this.#isAtFullSpeed = false;
+    }
   }
 
   /** @throws the error of a failed call, if any */
@@ -136,7 +171,11 @@ export class Workload {
   }
 
   /** Waits until `calls` more calls are complete. */
-  async progress(calls: number): Promise<void> {
+  progress(calls: number): Promise<void> {
+    return this.#atFullSpeed(() => this.#progress(calls));
+  }
+
+  async #progress(calls: number): Promise<void> {
     const target = this.cluster.operationCount + calls;
     const endMs = performance.now() + hangLimitMs;
     while (this.cluster.operationCount < target) {
@@ -153,7 +192,11 @@ export class Workload {
    * Waits for a state that can take many writes to reach. The wait is bounded by their number, because a busy machine completes fewer of
    * them in any given time. It counts as a hang if no call completes.
    */
-  async until<Value>(
+  until<Value>(what: string, look: () => Value | undefined | Promise<Value | undefined>): Promise<Value> {
+    return this.#atFullSpeed(() => this.#until(what, look));
+  }
+
+  async #until<Value>(
     what: string,
     look: () => Value | undefined | Promise<Value | undefined>,
   ): Promise<Value> {
@@ -170,8 +213,34 @@ export class Workload {
     throw new Error(`${what}: not within ${untilLimitCalls} calls`);
   }
 
+  /** Like `until`, while a further clerk lengthens the log. Its comparisons fail, so the state and the history do not grow. */
+  async untilAfter<Value>(
+    event: LogEvent,
+    what: string,
+    look: () => Value | undefined | Promise<Value | undefined>,
+  ): Promise<Value> {
+    const endpoints = this.cluster.ids.map((id) => this.cluster.address(id));
+    const clerk = new Clerk({ endpoints, timeoutMs: Infinity });
+    const padding = '.'.repeat(paddingBytes[event]);
+    const ended = new AbortController();
+    const pad = async (): Promise<void> => {
+      while (!ended.signal.aborted)
+        await clerk.compareAndSet('padding', padding, '', { signal: ended.signal });
+    };
+    const padded = pad().catch((error: unknown) => {
+      if (!ended.signal.aborted) this.#failure ??= { error };
+    });
+    try {
+      return await this.until(what, look);
+    } finally {
+      ended.abort();
+      await padded;
+      await clerk.close();
+    }
+  }
+
   async runFor(ms: number): Promise<void> {
-    await sleep(ms);
+    await this.#atFullSpeed(() => sleep(ms));
     this.expectNoFailure();
   }
 
