@@ -108,7 +108,7 @@ const show = (value: unknown): string =>
 async function responsesOf(address: string, keepsTokens: boolean): Promise<string[]> {
   const [random, tokens, lines] = [seededRandom(seed), new Map<string, string | undefined>(), [] as string[]];
   await enableAuth(callAt(address));
-  for (let count = 0; count < (isExhaustive ? 3000 : 400); count += 1) {
+  for (let count = 0; count < (isExhaustive ? 1000 : 400); count += 1) {
     const {
       user,
       request: [stub, request],

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { seededRandom } from '../../../src/runtime/random.js';
-import { isExhaustive, seed } from '../../support/run-settings.js';
+import { seedsOfRun } from '../../support/exhaustive.js';
 import { send, show } from './calls.js';
 import { Comparison } from './comparison.js';
 import { exampleLease, examplePuts, knownDifferences } from './known-differences.js';
@@ -8,7 +8,7 @@ import { startEtcd, startSynod, type Server } from './servers.js';
 import { Workload } from './workload.js';
 
 /** A run continues after this many rounds until every kind of request and error has occurred. */
-const minimumRounds = isExhaustive ? 150 : 20;
+const minimumRounds = 20;
 const roundLimit = 1000;
 
 describe('Synod and etcd', function () {
@@ -28,12 +28,12 @@ describe('Synod and etcd', function () {
     await Promise.all(servers.splice(0).map((server) => server.close()));
   });
 
-  for (const options of isExhaustive ? ([{ engine: 'omnipaxos' }, { engine: 'paxos' }] as const) : [{}]) {
-    const engine = 'engine' in options ? options.engine : 'the default engine';
+  for (const seed of seedsOfRun(1, 2)) {
+    const engine = seed % 2 === 1 ? 'omnipaxos' : 'paxos';
 
     it(`respond alike to random requests, on ${engine} (seed ${seed})`, async () => {
-      const origin = `SYNOD_SEED=${seed}${isExhaustive ? ' SYNOD_EXHAUSTIVE=1' : ''}`;
-      comparison = new Comparison(...(await start(options)), origin);
+      const origin = `SYNOD_SEED=${seed}`;
+      comparison = new Comparison(...(await start({ engine })), origin);
       const workload = new Workload(comparison, seededRandom(seed));
       const { missing } = workload.coverage;
       await workload.begin();

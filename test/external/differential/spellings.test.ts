@@ -14,16 +14,17 @@ import { restrictTls } from '../../../src/cli/etcd/tls.js';
 import { formatAddress } from '../../../src/rpc/address.js';
 import { durationMsOf } from '../../../src/runtime/duration.js';
 import { errorMessage } from '../../../src/runtime/errors.js';
-import { seededRandom } from '../../../src/runtime/random.js';
 import { openAccess } from '../../../src/server/access.js';
 import { forLoopback, TestAuthority } from '../../support/certificates.js';
 import { programOf, runProgram } from '../../support/etcd-members.js';
+import { seedsOfRun } from '../../support/exhaustive.js';
 import { freePorts } from '../../support/free-ports.js';
-import { hangLimitMs, isExhaustive, seed } from '../../support/run-settings.js';
+import { hangLimitMs, seed } from '../../support/run-settings.js';
 import { spellings, type Spelling } from './spellings.js';
 
 const [etcdProgram = ''] = programOf('etcd', 'etcd');
-const sampleSize = 150;
+/** Each seed selects one slice of the spellings, so SYNOD_SEEDS=32 tries all. */
+const sliceCount = 32;
 
 type Meaning = Readonly<Record<string, unknown>>;
 
@@ -180,8 +181,8 @@ describe('a spelling of settings that etcd accepts', function () {
       ...authority.issue('server', forLoopback).identity,
     };
     const all = spellings(place, await runProgram([etcdProgram, '--help']));
-    const random = seededRandom(seed);
-    const chosen = all.filter(() => isExhaustive || random.below(all.length) < sampleSize);
+    const slices = new Set(seedsOfRun(1, 4).map((each) => each % sliceCount));
+    const chosen = all.filter((_, index) => slices.has(index % sliceCount));
     const results: (string[] | undefined)[] = [];
     for (const spelling of chosen) results.push(await differencesOf(spelling));
     const accepted = results.filter((result) => result !== undefined);

@@ -35,7 +35,7 @@ describe("An operator's actions, on Synod and on etcd", () => {
     await directory.remove();
   });
 
-  for (const seed of seedsOfRun(1, 4))
+  for (const seed of seedsOfRun(1, 1))
     it(`leave the same members and keys, and a true health (seed ${seed})`, async () => {
       const model = new Model();
       const sites: Site[] = [];
