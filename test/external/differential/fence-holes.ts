@@ -31,6 +31,7 @@ import {
   shopRange,
   type CallMethod,
 } from '../../support/users.js';
+import { casesOf } from './version-cases.js';
 
 const fastEtcd = ['--heartbeat-interval=50', '--election-timeout=500', '--bcrypt-cost=4'];
 const deletion = { key: Buffer.from('first'), rangeEnd: Buffer.alloc(0), prevKv: false };
@@ -39,6 +40,7 @@ const urlsOf = (addresses: readonly string[]) => addresses.map((address) => `htt
 export const describeHoles = (version: EtcdVersion) =>
   describe(`the holes in a fence of etcd ${version.name}`, function () {
     this.timeout(3 * hangLimitMs);
+    const { itOnce, itAlsoOnOldest } = casesOf(version);
     const isWeak = version.name < '3.6';
     let directory: TemporaryDirectory;
     let etcd: EtcdMembers;
@@ -171,21 +173,24 @@ export const describeHoles = (version: EtcdVersion) =>
       expect((await command.exited).exit, command.output).to.equal(0);
     });
 
-    it('aborts if users or roles have changed under the alarm, and names the changes', async () => {
-      await startBoth();
-      await withUsers();
-      const command = await moveWith(async () => {
-        const call = await loggedIn(etcd.address, isWeak ? 'shop' : 'root');
-        await call(AuthService.userGrantRole, { user: 'shop', role: 'root' });
-      });
-      expect(command.exit, command.output).to.equal(3);
-      expect(command.output)
-        .to.include('user "shop" now has the roles "root" "shop"')
-        .and.include('Synod stays closed');
-      expect(await failure((await loggedIn(etcd.address, 'root'))(KVService.put, put('late', '')))).to.equal(
-        'no error',
-      );
-    });
+    itAlsoOnOldest(
+      'aborts if users or roles have changed under the alarm, and names the changes',
+      async () => {
+        await startBoth();
+        await withUsers();
+        const command = await moveWith(async () => {
+          const call = await loggedIn(etcd.address, isWeak ? 'shop' : 'root');
+          await call(AuthService.userGrantRole, { user: 'shop', role: 'root' });
+        });
+        expect(command.exit, command.output).to.equal(3);
+        expect(command.output)
+          .to.include('user "shop" now has the roles "root" "shop"')
+          .and.include('Synod stays closed');
+        expect(
+          await failure((await loggedIn(etcd.address, 'root'))(KVService.put, put('late', ''))),
+        ).to.equal('no error');
+      },
+    );
 
     describe('after a change of users or roles during the hold', () => {
       const password = (name: string) => ({ name, password: 'other', hashedPassword: '' });
@@ -217,14 +222,14 @@ export const describeHoles = (version: EtcdVersion) =>
       beforeEach(() => startBoth());
 
       for (const [text, change] of changes)
-        it(`is not confirmed: ${text}`, async () => {
+        itAlsoOnOldest(`is not confirmed: ${text}`, async () => {
           await withUsers();
           const command = await hold();
           await change(await loggedIn(etcd.address, 'root'));
           await expectRefusal(command, text);
         });
 
-      it('is not confirmed if the change locks the command out', async () => {
+      itAlsoOnOldest('is not confirmed if the change locks the command out', async () => {
         await withUsers();
         const command = await hold();
         await (
@@ -233,7 +238,7 @@ export const describeHoles = (version: EtcdVersion) =>
         await expectRefusal(command, 'users or roles of etcd have changed');
       });
 
-      it('is not confirmed if authentication was enabled', async () => {
+      itAlsoOnOldest('is not confirmed if authentication was enabled', async () => {
         const call = callAt(etcd.address);
         await call(AuthService.userAdd, newUser('root'));
         await call(AuthService.userGrantRole, { user: 'root', role: 'root' });
@@ -242,7 +247,7 @@ export const describeHoles = (version: EtcdVersion) =>
         await expectRefusal(command, 'users or roles of etcd have changed');
       });
 
-      it('is not confirmed if no command was running, and Synod has had as many changes', async () => {
+      itOnce('is not confirmed if no command was running, and Synod has had as many changes', async () => {
         await withUsers();
         await (await hold()).stop();
         await (
@@ -254,7 +259,7 @@ export const describeHoles = (version: EtcdVersion) =>
         await expectRefusal(await watch(), 'users or roles of etcd have changed');
       });
 
-      it('is confirmed if only Synod has the change', async () => {
+      itAlsoOnOldest('is confirmed if only Synod has the change', async () => {
         await withUsers();
         await (await hold()).stop();
         await (
@@ -266,12 +271,15 @@ export const describeHoles = (version: EtcdVersion) =>
       });
     });
 
-    it('moves users without credentials if authentication is off, as its dry run says', async () => {
-      await startBoth();
-      await callAt(etcd.address)(AuthService.userAdd, newUser('unused'));
-      expect(await run('--fence --dry-run')).to.match(/^0 /);
-      expect(await run('--fence')).to.match(/^open /);
-    });
+    itAlsoOnOldest(
+      'moves users without credentials if authentication is off, as its dry run says',
+      async () => {
+        await startBoth();
+        await callAt(etcd.address)(AuthService.userAdd, newUser('unused'));
+        expect(await run('--fence --dry-run')).to.match(/^0 /);
+        expect(await run('--fence')).to.match(/^open /);
+      },
+    );
 
     it('is refused near the quota exactly if NOSPACE can end it', async () => {
       await startBoth(1, [`--quota-backend-bytes=${8 * 2 ** 20}`]);
@@ -298,7 +306,7 @@ export const describeHoles = (version: EtcdVersion) =>
       expect(await run('--confirm')).to.match(isWeak ? /^3 [^]*such as NOSPACE[^]*--accept-loss/ : /^0 /);
     });
 
-    it('remembers a loss, which each command must accept', async () => {
+    itOnce('remembers a loss, which each command must accept', async () => {
       await startBoth();
       const command = await watch();
       command.kill('SIGSTOP');
@@ -319,7 +327,7 @@ export const describeHoles = (version: EtcdVersion) =>
       expect(await run('--fence --accept-loss')).to.match(/^0 /);
     });
 
-    it('sees a write that etcd has accepted just before it stopped', async () => {
+    itOnce('sees a write that etcd has accepted just before it stopped', async () => {
       await startBoth();
       const command = await watch();
       command.kill('SIGSTOP');
@@ -330,7 +338,7 @@ export const describeHoles = (version: EtcdVersion) =>
       expect(await run('--confirm')).to.match(/^3 [^]*Synod lacks its revisions 3 to 3/);
     });
 
-    it('is confirmed if etcd is stopped as soon as the command says so', async () => {
+    itOnce('is confirmed if etcd is stopped as soon as the command says so', async () => {
       await startBoth();
       const command = await open();
       await etcd.stop();
@@ -338,7 +346,7 @@ export const describeHoles = (version: EtcdVersion) =>
       expect((await command.exited).exit, command.output).to.equal(0);
     });
 
-    it('leaves an etcd in service for which Synod was given up', async () => {
+    itOnce('leaves an etcd in service for which Synod was given up', async () => {
       await startBoth();
       await (await open()).stop();
       await disarm();
@@ -350,20 +358,25 @@ export const describeHoles = (version: EtcdVersion) =>
       expect(await putAtEtcd()).to.include('corrupt cluster');
     });
 
-    it('is not confirmed if etcd has stopped unwatched, until a command has seen its fence again', async () => {
-      await startBoth();
-      await (await open()).stop();
-      await etcd.stop();
-      const command = await open();
-      expect(await run('--confirm')).to.match(/^3 [^]*no command has watched the fence[^]*start etcd again/);
-      await startFenced();
-      await command.printed('stderr', /watching the fence/);
-      await etcd.stop();
-      expect(await run('--confirm')).to.match(/^0 /);
-      expect((await command.exited).exit, command.output).to.equal(0);
-    });
+    itOnce(
+      'is not confirmed if etcd has stopped unwatched, until a command has seen its fence again',
+      async () => {
+        await startBoth();
+        await (await open()).stop();
+        await etcd.stop();
+        const command = await open();
+        expect(await run('--confirm')).to.match(
+          /^3 [^]*no command has watched the fence[^]*start etcd again/,
+        );
+        await startFenced();
+        await command.printed('stderr', /watching the fence/);
+        await etcd.stop();
+        expect(await run('--confirm')).to.match(/^0 /);
+        expect((await command.exited).exit, command.output).to.equal(0);
+      },
+    );
 
-    it('is not confirmed while a member runs that --from omits, mistypes, or finds slow', async () => {
+    itOnce('is not confirmed while a member runs that --from omits, mistypes, or finds slow', async () => {
       await startBoth(3);
       const one = `--from ${urlsOf([etcd.address])}`;
       const command = await watch(`--fence ${one}`);
@@ -379,7 +392,7 @@ export const describeHoles = (version: EtcdVersion) =>
       expect((await command.exited).exit, command.output).to.equal(0);
     });
 
-    it('needs the address of a member that is down', async () => {
+    itOnce('needs the address of a member that is down', async () => {
       await startBoth(3);
       await etcd.daemons[2]!.stop();
       await until(
@@ -394,7 +407,7 @@ export const describeHoles = (version: EtcdVersion) =>
       expect(await run('--fence')).to.match(/^open /);
     });
 
-    it('is refused if wrong addresses stand for a majority that runs', async () => {
+    itOnce('is refused if wrong addresses stand for a majority that runs', async () => {
       const ports = await freePorts(3);
       const flagsOf = () => [`--advertise-client-urls=http://127.0.0.1:${ports[0]}`];
       etcd = await etcdMembers('etcd', join(directory.path, 'etcd'), 3, fastEtcd, { ...version, flagsOf });
@@ -410,12 +423,12 @@ export const describeHoles = (version: EtcdVersion) =>
       return `--from http://127.0.0.1:${address.port}`;
     }
 
-    it('moves a distant etcd', async () => {
+    itOnce('moves a distant etcd', async () => {
       await startBoth();
       expect(await run(`--fence ${await fromProxy(400)}`)).to.match(/^open /);
     });
 
-    it('is confirmed through a load balancer that outlives etcd', async () => {
+    itOnce('is confirmed through a load balancer that outlives etcd', async () => {
       await startBoth();
       const from = await fromProxy(0);
       const command = await watch(`--fence ${from}`);
@@ -424,7 +437,7 @@ export const describeHoles = (version: EtcdVersion) =>
       expect((await command.exited).exit, command.output).to.equal(0);
     });
 
-    it('is refused if the users of etcd would lock the command out of Synod', async () => {
+    itOnce('is refused if the users of etcd would lock the command out of Synod', async () => {
       await startBoth();
       await withUsers();
       for (const flags of ['--fence --dry-run', '--fence'])
@@ -433,7 +446,7 @@ export const describeHoles = (version: EtcdVersion) =>
         );
     });
 
-    it('finds all members after their tokens have expired at the prompt', async () => {
+    itOnce('finds all members after their tokens have expired at the prompt', async () => {
       await startBoth(3, ['--auth-token-ttl=1']);
       await withUsers();
       const file = join(directory.path, 'go');
@@ -446,7 +459,7 @@ export const describeHoles = (version: EtcdVersion) =>
       await command.printed('stderr', /Synod is open/);
     });
 
-    it('moves past a first member that is suspended', async () => {
+    itOnce('moves past a first member that is suspended', async () => {
       await startBoth(3);
       etcd.daemons[0]!.kill('SIGSTOP');
       await until(
@@ -460,7 +473,7 @@ export const describeHoles = (version: EtcdVersion) =>
       expect(await run('--fence')).to.match(/^open /);
     });
 
-    it('is refused if a relay leads to another etcd, or to none', async () => {
+    itOnce('is refused if a relay leads to another etcd, or to none', async () => {
       const [other, source] = await Promise.all([startEtcd('other', 1), startEtcd('etcd', 1)]);
       etcd = source;
       const [relay, nowhere] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);

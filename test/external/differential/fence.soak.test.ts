@@ -1,4 +1,4 @@
-import { programOf } from '../../support/etcd-members.js';
 import { describeFence } from './fence.js';
+import { newestEtcd } from './version-cases.js';
 
-describeFence('3.7', programOf('etcd', 'etcd'), programOf('etcd', 'etcdutl'));
+describeFence(newestEtcd, 'killed command');

@@ -20,7 +20,9 @@ import { RunningCommand } from '../../system/processes/command.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../../system/processes/temporary-directory.js';
 import { forClient, forLoopback, TestAuthority } from '../../support/certificates.js';
 import { etcdMembers, type EtcdMembers } from '../../support/etcd-members.js';
+import type { EtcdVersion } from '../../support/etcd-versions.js';
 import { freePorts } from '../../support/free-ports.js';
+import { inTurn } from '../../support/in-turn.js';
 import { runningProcesses, stopProcesses } from '../../support/process.js';
 import { hangLimitMs } from '../../support/run-settings.js';
 import { until } from '../../support/until.js';
@@ -49,6 +51,8 @@ const movePoints = around(
   'finish',
 );
 const abortPoints = around('abort', 'clear');
+/** A fault after a step also strikes before the next one. */
+const isAfterStep = (point: string): boolean => point.startsWith('after');
 
 /** What the command does at a point of stop-at-steps.ts. Default: it continues. */
 type Fate = 'die' | 'lose' | undefined;
@@ -58,10 +62,13 @@ const diesAt =
   (name: string): Fate =>
     name === point ? 'die' : undefined;
 
-/** Each version has its own file, so that they run side by side. */
-export const describeFence = (version: string, program: readonly string[], restorer: readonly string[]) =>
-  describe(`a move with a fence and its way back, beside etcd ${version}`, function () {
+/** Each part has its own file, so that they run side by side. Only the cases of `alarm` depend on the version of etcd. */
+type Part = 'killed command' | 'outage' | 'alarm';
+
+export const describeFence = (version: EtcdVersion, selected: Part) =>
+  describe(`a move with a fence and its way back, beside etcd ${version.name}`, function () {
     this.timeout(10 * hangLimitMs);
+    const itIn = (part: Part) => (part === selected ? it : () => undefined);
     let directory: TemporaryDirectory;
     let authority: TestAuthority;
     let clientTls: { ca: string; cert: string; key: string };
@@ -138,7 +145,7 @@ export const describeFence = (version: string, program: readonly string[], resto
       const isBack = flags[0] === 'back';
       const side = isBack ? '--to' : '--from';
       const urls = etcd.tlsAddresses.map((address) => `https://${address}`).join();
-      const risk = !isBack && version === '3.4' ? ['--accept-auth-risk'] : [];
+      const risk = !isBack && version.name === '3.4' ? ['--accept-auth-risk'] : [];
       const command = new RunningCommand(
         [
           isBack ? 'migrate-back' : 'migrate',
@@ -259,7 +266,7 @@ export const describeFence = (version: string, program: readonly string[], resto
         join(directory.path, 'etcd'),
         3,
         [...serverFlags, '--client-cert-auth', '--bcrypt-cost=4'],
-        { program, restorer, hasTls: true },
+        { ...version, hasTls: true },
       );
       await etcd.start();
       await callAt(etcd.address)(KVService.put, put('first', ''));
@@ -326,169 +333,182 @@ export const describeFence = (version: string, program: readonly string[], resto
       await Promise.all([directory.remove(), authority.remove()]);
     });
 
-    it('finishes after the command was killed at every step of a move and of its confirmation', async () => {
-      for (const point of movePoints.slice(0, -1)) await run('--fence', 'SIGKILL', diesAt(point));
-      expect(await writable()).to.equal('neither');
-      expect((await run('--dry-run', 3)).output).to.include('run the command with --fence or --abort');
-      await run('--fence', 'SIGKILL', diesAt('after finish'));
-      expect((await run('--abort', 3)).output).to.include('Synod is open');
-      expect((await run('--fence --dry-run', 3)).stdout)
-        .to.include('Synod serves')
-        .and.not.include('alarm CORRUPT');
-      const { command } = await open();
-      await expectOneHolder(async () => {
-        for (const point of around('confirm')) await run('--confirm', 'SIGKILL', diesAt(point));
-        await run('--confirm', 0);
-      });
-      expect((await command.exited).exit, command.output).to.equal(0);
-      expect((await run('--fence', 0)).stdout).to.equal(command.stdout);
-      await expectNoLoss();
-    });
-
-    it('finishes after the command was killed at every step of an abort, also of the one that begins a rerun', async () => {
-      for (const point of abortPoints) {
-        await run('--fence', 'SIGKILL', diesAt('after raise'));
+    itIn('killed command')(
+      'finishes after the command was killed at every step of a move and of its confirmation',
+      async () => {
+        for (const point of movePoints.slice(0, -1).filter(isAfterStep))
+          await run('--fence', 'SIGKILL', diesAt(point));
         expect(await writable()).to.equal('neither');
-        await run('--abort', 'SIGKILL', diesAt(point));
-        await run('--abort', 0);
+        expect((await run('--dry-run', 3)).output).to.include('run the command with --fence or --abort');
+        await run('--fence', 'SIGKILL', diesAt('after finish'));
+        expect((await run('--abort', 3)).output).to.include('Synod is open');
+        expect((await run('--fence --dry-run', 3)).stdout)
+          .to.include('Synod serves')
+          .and.not.include('alarm CORRUPT');
+        const { command } = await open();
+        await expectOneHolder(async () => {
+          for (const point of around('confirm')) await run('--confirm', 'SIGKILL', diesAt(point));
+          await run('--confirm', 0);
+        });
+        expect((await command.exited).exit, command.output).to.equal(0);
+        expect((await run('--fence', 0)).stdout).to.equal(command.stdout);
+        await expectNoLoss();
+      },
+    );
+
+    itIn('killed command')(
+      'finishes after the command was killed at every step of an abort, also of the one that begins a rerun',
+      async () => {
+        for (const point of abortPoints.filter(isAfterStep)) {
+          await run('--fence', 'SIGKILL', diesAt('after raise'));
+          expect(await writable()).to.equal('neither');
+          await run('--abort', 'SIGKILL', diesAt(point));
+          await run('--abort', 0);
+          expect(await writable()).to.equal('etcd');
+        }
+        await run('--fence', 'SIGKILL', diesAt('after raise'));
+        // The file of the interrupted changeover is accepted for as long as etcd is fenced.
+        const rerun = `--fence --changeover-file ${authority.ca}`;
+        for (const point of abortPoints) await run(rerun, 'SIGKILL', diesAt(point));
+        expect((await run(rerun, 64)).output).to.include('already exists');
         expect(await writable()).to.equal('etcd');
-      }
-      await run('--fence', 'SIGKILL', diesAt('after raise'));
-      // The file of the interrupted changeover is accepted for as long as etcd is fenced.
-      const rerun = `--fence --changeover-file ${authority.ca}`;
-      for (const point of abortPoints) await run(rerun, 'SIGKILL', diesAt(point));
-      expect((await run(rerun, 64)).output).to.include('already exists');
-      expect(await writable()).to.equal('etcd');
-      // The leases are copied before the pause, and one of their ids is granted again after that.
-      await atEtcd(LeaseService.leaseGrant, { ID: 77n, TTL: 1000n });
-      await open(async (name) => {
-        if (name !== 'after fence') return undefined;
-        await atEtcd(LeaseService.leaseRevoke, { ID: 77n });
-        await atEtcd(LeaseService.leaseGrant, { ID: 77n, TTL: 2000n });
-        await atEtcd(KVService.put, put('again', '', { lease: 77n }));
-        return undefined;
-      });
-      const lease = await (await atSynod())(LeaseService.leaseTimeToLive, { ID: 77n, keys: false });
-      expect(lease.grantedTTL).to.equal(2000n);
-      await expectNoLoss();
-    });
+        // The leases are copied before the pause, and one of their ids is granted again after that.
+        await atEtcd(LeaseService.leaseGrant, { ID: 77n, TTL: 1000n });
+        await open(async (name) => {
+          if (name !== 'after fence') return undefined;
+          await atEtcd(LeaseService.leaseRevoke, { ID: 77n });
+          await atEtcd(LeaseService.leaseGrant, { ID: 77n, TTL: 2000n });
+          await atEtcd(KVService.put, put('again', '', { lease: 77n }));
+          return undefined;
+        });
+        const lease = await (await atSynod())(LeaseService.leaseTimeToLive, { ID: 77n, keys: false });
+        expect(lease.grantedTTL).to.equal(2000n);
+        await expectNoLoss();
+      },
+    );
 
     /** A fence needs every relay, so a member that has one starts again at once. */
     const killMember: AtPoint = async (name) => {
+      if (!isAfterStep(name)) return undefined;
       const restart = () =>
         synod.start([0, 1, 2].filter((index) => synod.daemons[index]!.exit !== undefined));
       await restart();
       await synod.daemons[await synod.leader()]!.stop();
       if (moved !== undefined) await restart();
-      return name.startsWith('after') ? 'lose' : undefined;
+      return 'lose';
     };
 
-    for (const variant of ['with relays', 'without relays'])
-      it(`finishes although a member of Synod is killed at every step, and every response is lost, ${variant}`, async () => {
-        await run('--fence', 'SIGKILL', diesAt('after raise'));
-        expect((await run('--abort', 0, killMember)).passed).to.deep.equal(abortPoints);
-        expect(await writable()).to.equal('etcd');
-        const { command, passed } = await open(killMember);
-        expect(passed).to.deep.equal(movePoints);
-        await synod.stop();
-        await synod.start();
-        await expectOneHolder(() =>
-          run('--confirm', 0, (name) => (name === 'after confirm' ? 'lose' : undefined)),
-        );
-        const { exit, stdout } = await command.exited;
-        expect(exit, command.output).to.equal(0);
-        expect(JSON.parse(stdout)).to.have.all.keys('revision', 'keys', 'leases', 'users', 'changeoverMs');
-        await expectNoLoss();
-      });
+    for (const variant of inTurn(['with relays', 'without relays']))
+      itIn('outage')(
+        `finishes although a member of Synod is killed at every step, and every response is lost, ${variant}`,
+        async () => {
+          await run('--fence', 'SIGKILL', diesAt('after raise'));
+          expect((await run('--abort', 0, killMember)).passed).to.deep.equal(abortPoints);
+          expect(await writable()).to.equal('etcd');
+          const { command, passed } = await open(killMember);
+          expect(passed).to.deep.equal(movePoints);
+          await synod.stop();
+          await synod.start();
+          await expectOneHolder(() =>
+            run('--confirm', 0, (name) => (name === 'after confirm' ? 'lose' : undefined)),
+          );
+          const { exit, stdout } = await command.exited;
+          expect(exit, command.output).to.equal(0);
+          expect(JSON.parse(stdout)).to.have.all.keys('revision', 'keys', 'leases', 'users', 'changeoverMs');
+          await expectNoLoss();
+        },
+      );
 
-    it('leaves etcd in service after a refusal or a failure, and reports what an operator has caused', async () => {
-      const anonymous = await start(['--fence'], []).command.exited;
-      expect([anonymous.exit, anonymous.stdout.includes('give --user')]).to.deep.equal([3, true]);
-      // The fence would hold the calls of the command itself, and all clients with them.
-      for (const flags of ['--fence', '--fence --dry-run']) {
-        const { stdout, passed } = await run(
-          `${flags} --from https://${etcd.tlsAddresses[0]},${relays[1]}`,
-          3,
-        );
-        expect([stdout.includes(`${relays[1]!.replace('https://', '')} is a relay`), passed]).to.deep.equal([
-          true,
-          [],
-        ]);
-      }
-      await alarm(AlarmAction.ACTIVATE, 5n);
-      for (const flags of [['--fence'], ['--fence', '--dry-run']])
-        expect((await start(flags).command.exited).stdout).to.include('alarm CORRUPT for member 5');
-      await disarm();
+    itIn('alarm')(
+      'leaves etcd in service after a refusal or a failure, and reports what an operator has caused',
+      async () => {
+        const anonymous = await start(['--fence'], []).command.exited;
+        expect([anonymous.exit, anonymous.stdout.includes('give --user')]).to.deep.equal([3, true]);
+        // The fence would hold the calls of the command itself, and all clients with them.
+        for (const flags of ['--fence', '--fence --dry-run']) {
+          const { stdout, passed } = await run(
+            `${flags} --from https://${etcd.tlsAddresses[0]},${relays[1]}`,
+            3,
+          );
+          expect([stdout.includes(`${relays[1]!.replace('https://', '')} is a relay`), passed]).to.deep.equal(
+            [true, []],
+          );
+        }
+        await alarm(AlarmAction.ACTIVATE, 5n);
+        for (const flags of [['--fence'], ['--fence', '--dry-run']])
+          expect((await start(flags).command.exited).stdout).to.include('alarm CORRUPT for member 5');
+        await disarm();
 
-      const meddling =
-        (point: string, meddle: () => Promise<unknown>): AtPoint =>
-        async (name) => {
-          if (name === point) await meddle();
+        const meddling =
+          (point: string, meddle: () => Promise<unknown>): AtPoint =>
+          async (name) => {
+            if (name === point) await meddle();
+            return undefined;
+          };
+        const failures: [string, AtPoint][] = [
+          ['was it disarmed?', meddling('after last leases', disarm)],
+          ['the import was aborted', meddling('before finish', () => run('--abort', 0))],
+          // The alarm arrives after the abort has found none.
+          ['the import was aborted', meddling('before raise', () => run('--abort', 0))],
+        ];
+        const addUser = meddling('after raise', () => atEtcd(AuthService.userAdd, newUser('late')));
+        failures.push(['the users of etcd have changed', addUser]);
+        for (const [cause, atPoint] of failures) {
+          expect((await run('--fence', 3, atPoint)).stdout)
+            .to.include(cause)
+            .and.include('Synod stays closed');
+          expect([await writable(), await alarms()]).to.deep.equal(['etcd', []]);
+        }
+
+        // A signal clears no alarm. The abort follows after more than a time to live.
+        const interrupted = start(['--fence']);
+        await interrupted.drive(async (name) => {
+          if (name === 'before fence')
+            await atEtcd(LeaseService.leaseGrant, { ID: 0xabcn, TTL: BigInt(ttlSeconds) });
+          if (name === 'after raise') interrupted.command.kill('SIGTERM');
           return undefined;
-        };
-      const failures: [string, AtPoint][] = [
-        ['was it disarmed?', meddling('after last leases', disarm)],
-        ['the import was aborted', meddling('before finish', () => run('--abort', 0))],
-        // The alarm arrives after the abort has found none.
-        ['the import was aborted', meddling('before raise', () => run('--abort', 0))],
-      ];
-      const addUser = meddling('after raise', () => atEtcd(AuthService.userAdd, newUser('late')));
-      failures.push(['the users of etcd have changed', addUser]);
-      for (const [cause, atPoint] of failures) {
-        expect((await run('--fence', 3, atPoint)).stdout)
-          .to.include(cause)
-          .and.include('Synod stays closed');
-        expect([await writable(), await alarms()]).to.deep.equal(['etcd', []]);
-      }
+        });
+        expect(interrupted.command.stdout).to.include('Do not disarm');
+        await sleep(1000 * (ttlSeconds + 2));
+        expect(await writable()).to.equal('neither');
+        const { endedLeaseIds } = JSON.parse((await run('--abort', 0)).stdout) as { endedLeaseIds: string[] };
+        expect(endedLeaseIds).to.include('abc').and.not.include(overlooked.lease.toString(16));
 
-      // A signal clears no alarm. The abort follows after more than a time to live.
-      const interrupted = start(['--fence']);
-      await interrupted.drive(async (name) => {
-        if (name === 'before fence')
-          await atEtcd(LeaseService.leaseGrant, { ID: 0xabcn, TTL: BigInt(ttlSeconds) });
-        if (name === 'after raise') interrupted.command.kill('SIGTERM');
-        return undefined;
-      });
-      expect(interrupted.command.stdout).to.include('Do not disarm');
-      await sleep(1000 * (ttlSeconds + 2));
-      expect(await writable()).to.equal('neither');
-      const { endedLeaseIds } = JSON.parse((await run('--abort', 0)).stdout) as { endedLeaseIds: string[] };
-      expect(endedLeaseIds).to.include('abc').and.not.include(overlooked.lease.toString(16));
+        const { command } = await open();
+        await loggedIn(synod.address, 'late');
+        await expectNoLoss();
+        command.kill('SIGSTOP');
+        await disarm();
+        expect(await accepts(atEtcd)).to.equal(true);
+        command.kill('SIGCONT');
+        await command.printed('stderr', /raised again/);
+        await command.printed('stderr', /Synod lacks its revisions/);
+        expect(await writable()).to.equal('Synod');
 
-      const { command } = await open();
-      await loggedIn(synod.address, 'late');
-      await expectNoLoss();
-      command.kill('SIGSTOP');
-      await disarm();
-      expect(await accepts(atEtcd)).to.equal(true);
-      command.kill('SIGCONT');
-      await command.printed('stderr', /raised again/);
-      await command.printed('stderr', /Synod lacks its revisions/);
-      expect(await writable()).to.equal('Synod');
+        // The first address leads to Synod by now.
+        command.kill('SIGSTOP');
+        await disarm();
+        const mixed = start([
+          '--fence',
+          '--accept-loss',
+          `--from=${relays[0]},https://${etcd.tlsAddresses[0]}`,
+        ]);
+        // `drive` would check the stores while the alarm is still disarmed.
+        for (const point of ['1', '2', '3', '4']) writeFileSync(join(mixed.points, point), '');
+        await mixed.command.printed('stderr', /raised again/);
+        expect(await writable()).to.equal('Synod');
+        mixed.command.kill('SIGKILL');
+        command.kill('SIGCONT');
 
-      // The first address leads to Synod by now.
-      command.kill('SIGSTOP');
-      await disarm();
-      const mixed = start([
-        '--fence',
-        '--accept-loss',
-        `--from=${relays[0]},https://${etcd.tlsAddresses[0]}`,
-      ]);
-      // `drive` would check the stores while the alarm is still disarmed.
-      for (const point of ['1', '2', '3', '4']) writeFileSync(join(mixed.points, point), '');
-      await mixed.command.printed('stderr', /raised again/);
-      expect(await writable()).to.equal('Synod');
-      mixed.command.kill('SIGKILL');
-      command.kill('SIGCONT');
+        await etcd.stop();
+        await run('--confirm', 3);
+        await run('--confirm --accept-loss', 0);
+        const { exit, stdout } = await command.exited;
+        expect([exit, stdout.includes('etcd has accepted writes')]).to.deep.equal([3, true]);
+      },
+    );
 
-      await etcd.stop();
-      await run('--confirm', 3);
-      await run('--confirm --accept-loss', 0);
-      const { exit, stdout } = await command.exited;
-      expect([exit, stdout.includes('etcd has accepted writes')]).to.deep.equal([3, true]);
-    });
-
-    it('fails if etcd responds again after the confirmation', async () => {
+    itIn('outage')('fails if etcd responds again after the confirmation', async () => {
       const { command } = await open();
       await run(`--confirm --from https://127.0.0.1:${(await freePorts(1))[0]}`, 3);
       await etcd.stop();
@@ -511,7 +531,7 @@ export const describeFence = (version: string, program: readonly string[], resto
       expect((await run('--confirm --accept-loss', 0)).output).to.not.include('may still be running');
     });
 
-    it('stays closed while a relay that may pass clients on does not respond', async () => {
+    itIn('outage')('stays closed while a relay that may pass clients on does not respond', async () => {
       const member = synod.daemons[2]!;
       const hangsAt =
         (point: string): AtPoint =>
@@ -560,74 +580,81 @@ export const describeFence = (version: string, program: readonly string[], resto
         await moved!.allWrite();
       });
 
-      it('returns after the command was killed at every step of a return and of its abort', async () => {
-        expect(JSON.parse((await run('back --dry-run', 0)).stdout)).to.include.keys(
-          'keys',
-          'saveMs',
-          'compareMs',
-        );
-        expect((await run('back --snapshot /missing/back.db', 3)).stdout).to.include('Synod is not frozen');
-        expect(await writable()).to.equal('Synod');
-        for (const point of around('thaw')) {
-          for (const earlier of around('freeze')) await run(back, 'SIGKILL', diesAt(earlier));
-          await run('back --abort', 'SIGKILL', diesAt(point));
-          await run('back --abort', 0);
+      itIn('killed command')(
+        'returns after the command was killed at every step of a return and of its abort',
+        async () => {
+          expect(JSON.parse((await run('back --dry-run', 0)).stdout)).to.include.keys(
+            'keys',
+            'saveMs',
+            'compareMs',
+          );
+          expect((await run('back --snapshot /missing/back.db', 3)).stdout).to.include('Synod is not frozen');
           expect(await writable()).to.equal('Synod');
-        }
+          for (const point of around('thaw')) {
+            for (const earlier of around('freeze')) await run(back, 'SIGKILL', diesAt(earlier));
+            await run('back --abort', 'SIGKILL', diesAt(point));
+            await run('back --abort', 0);
+            expect(await writable()).to.equal('Synod');
+          }
 
-        // An etcd from the snapshot of an aborted attempt never accepts writes.
-        await (await freeze()).command.stop();
-        await restoreEtcd();
-        await run('back --abort', 0);
-        expect((await run(back, 3)).stdout).to.include('already exists');
-        rmSync(file);
-        const waiting = await freeze();
-        expect((await run('--abort', 3)).stdout).to.match(/has frozen Synod; [^;]*"/);
-        startFenced();
-        await waiting.command.printed('stderr', /was not restored from this snapshot/);
-        expect(await writable()).to.equal('neither');
-        await waiting.command.stop();
+          // An etcd from the snapshot of an aborted attempt never accepts writes.
+          await (await freeze()).command.stop();
+          await restoreEtcd();
+          await run('back --abort', 0);
+          expect((await run(back, 3)).stdout).to.include('already exists');
+          rmSync(file);
+          const waiting = await freeze();
+          expect((await run('--abort', 3)).stdout).to.match(/has frozen Synod; [^;]*"/);
+          startFenced();
+          await waiting.command.printed('stderr', /was not restored from this snapshot/);
+          expect(await writable()).to.equal('neither');
+          await waiting.command.stop();
 
-        await restoreEtcd();
-        startFenced();
-        await run(back, 'SIGKILL', diesAt('before handOver'));
-        expect((await run('back --abort', 3)).stdout).to.include('stop it first');
-        for (const point of ['after handOver', ...around('clear')]) await run(back, 'SIGKILL', diesAt(point));
-        await run(back, 0);
-        expect((await run('back --abort', 3)).stdout).to.include('too late');
-        for (const flag of ['--follow', '--fence', '--abort', '--confirm'])
-          expect((await run(flag, 3)).stdout, flag).to.match(/handed over to etcd.*start a new cluster"/);
-        expect(await writable()).to.equal('etcd');
-        await expectNoLoss(atEtcd);
-      });
+          await restoreEtcd();
+          startFenced();
+          await run(back, 'SIGKILL', diesAt('before handOver'));
+          expect((await run('back --abort', 3)).stdout).to.include('stop it first');
+          for (const point of ['after handOver', ...around('clear')])
+            await run(back, 'SIGKILL', diesAt(point));
+          await run(back, 0);
+          expect((await run('back --abort', 3)).stdout).to.include('too late');
+          for (const flag of ['--follow', '--fence', '--abort', '--confirm'])
+            expect((await run(flag, 3)).stdout, flag).to.match(/handed over to etcd.*start a new cluster"/);
+          expect(await writable()).to.equal('etcd');
+          await expectNoLoss(atEtcd);
+        },
+      );
 
-      it('returns although a member of Synod is killed at every step, and keeps a lease beyond its time to live', async () => {
-        const grant = async (name: string) => {
-          if (name !== 'before freeze') return;
-          const fresh = await atSynod();
-          await fresh(LeaseService.leaseGrant, { ID: 0xbacn, TTL: 12n });
-          await fresh(KVService.put, put('leased', '', { lease: 0xbacn }));
-        };
-        const { command, passed, drive } = await freeze(async (name) => {
-          const fate = await killMember(name);
-          await grant(name);
-          return fate;
-        });
-        await restoreEtcd();
-        startFenced([0, 1]);
-        await sleep(16_000);
-        expect([await writable(), existsSync(file)]).to.deep.equal(['neither', true]);
-        startFenced([2]);
-        // The command cannot renew while it is stopped at a point, so the test takes over. That does not revive an overdue lease.
-        const renewals = setInterval(() => void renew(0xbacn).catch(() => false), 500);
-        await drive(async (name) => (name.endsWith('handOver') ? killMember(name) : undefined)).finally(() =>
-          clearInterval(renewals),
-        );
-        expect(command.exit, command.output).to.equal(0);
-        expect(passed).to.deep.equal(around('freeze', 'observeRestored', 'handOver', 'clear'));
-        expect(await renew(0xbacn, hangLimitMs), 'the lease is alive').to.equal(true);
-        expect(await writable()).to.equal('etcd');
-        await expectNoLoss(atEtcd);
-      });
+      itIn('alarm')(
+        'returns although a member of Synod is killed at every step, and keeps a lease beyond its time to live',
+        async () => {
+          const grant = async (name: string) => {
+            if (name !== 'before freeze') return;
+            const fresh = await atSynod();
+            await fresh(LeaseService.leaseGrant, { ID: 0xbacn, TTL: 12n });
+            await fresh(KVService.put, put('leased', '', { lease: 0xbacn }));
+          };
+          const { command, passed, drive } = await freeze(async (name) => {
+            const fate = await killMember(name);
+            await grant(name);
+            return fate;
+          });
+          await restoreEtcd();
+          startFenced([0, 1]);
+          await sleep(16_000);
+          expect([await writable(), existsSync(file)]).to.deep.equal(['neither', true]);
+          startFenced([2]);
+          // The command cannot renew while it is stopped at a point, so the test takes over. That does not revive an overdue lease.
+          const renewals = setInterval(() => void renew(0xbacn).catch(() => false), 500);
+          await drive(async (name) => (name.endsWith('handOver') ? killMember(name) : undefined)).finally(
+            () => clearInterval(renewals),
+          );
+          expect(command.exit, command.output).to.equal(0);
+          expect(passed).to.deep.equal(around('freeze', 'observeRestored', 'handOver', 'clear'));
+          expect(await renew(0xbacn, hangLimitMs), 'the lease is alive').to.equal(true);
+          expect(await writable()).to.equal('etcd');
+          await expectNoLoss(atEtcd);
+        },
+      );
     });
   });

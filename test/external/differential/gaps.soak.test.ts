@@ -2,21 +2,26 @@ import { expect } from 'chai';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { KVService } from '../../../gen/etcdserverpb/rpc.js';
-import { put, puts, range, txn } from '../../api/etcd/etcd-client.js';
+import { EtcdClient, put, puts, range, txn } from '../../api/etcd/etcd-client.js';
 import { RunningCommand } from '../../system/processes/command.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../../system/processes/temporary-directory.js';
 import { etcdMembers, type EtcdMembers } from '../../support/etcd-members.js';
-import { etcdVersions } from '../../support/etcd-versions.js';
 import { stopProcesses } from '../../support/process.js';
 import { hangLimitMs } from '../../support/run-settings.js';
 import { until } from '../../support/until.js';
 import { callAt } from '../../support/users.js';
+import { casesOf, newestEtcd, olderEtcds } from './version-cases.js';
 
 const mebibyte = 2 ** 20;
+/** Each write has 10 kB, and a gap is large from 32 MiB. */
+const writesOfLargeGap = 4000;
+/** A trial whose watch is open also takes up to 32 MiB into its backlog. */
+const writesBeyondBacklog = 12_000;
 
-for (const version of Object.values(etcdVersions))
+for (const version of [newestEtcd, ...olderEtcds])
   describe(`a copy that is behind etcd ${version.name}`, function () {
     this.timeout(10 * hangLimitMs);
+    const { itOnce } = casesOf(version);
     let directory: TemporaryDirectory;
     let etcd: EtcdMembers;
     let synod: EtcdMembers;
@@ -40,11 +45,12 @@ for (const version of Object.values(etcdVersions))
     const watchedEvents = () => metric(etcd, 'etcd_debugging_mvcc_events_total');
     async function write(count: number, valueBytes: number): Promise<void> {
       const value = 'v'.repeat(valueBytes);
+      const client = new EtcdClient(etcd.address);
       let left = count;
       const writer = async (): Promise<void> => {
-        while (left > 0) await call(KVService.put, put(`key/${(left -= 1) % 1000}`, value));
+        while (left > 0) await client.put(put(`key/${(left -= 1) % 1000}`, value));
       };
-      await Promise.all(Array.from({ length: 32 }, writer));
+      await Promise.all(Array.from({ length: 32 }, writer)).finally(() => client.close());
     }
     /** Returns when the trial has reported that it has all of etcd's changes. */
     async function caughtUp(trial: RunningCommand): Promise<void> {
@@ -72,46 +78,55 @@ for (const version of Object.values(etcdVersions))
       await directory.remove();
     });
 
-    /** Each starts an interruption of a trial, and returns what ends it. */
-    const interruptions: Record<string, (trial: RunningCommand) => Promise<() => Promise<unknown>>> = {
-      async 'a restart of the trial'(trial) {
-        await trial.stop();
-        return () => follow().printed('stderr', /proven/);
-      },
-      async 'the end of the trial, for the move'(trial) {
-        await trial.stop();
-        return moved;
-      },
-      async 'a stop of the process of the trial'(trial) {
-        trial.kill('SIGSTOP');
-        await sleep(2000);
-        return () => {
-          trial.kill('SIGCONT');
-          return caughtUp(trial);
-        };
-      },
-      'an outage of Synod'(trial) {
-        synod.daemons[0]!.kill('SIGSTOP');
-        return Promise.resolve(() => {
-          synod.daemons[0]!.kill('SIGCONT');
-          return caughtUp(trial);
-        });
-      },
-    };
-    for (const [name, interrupt] of Object.entries(interruptions))
-      it(`asks no watch for a large gap after ${name}`, async () => {
-        await start();
-        const trial = follow();
-        await trial.printed('stderr', /proven/);
-        const resume = await interrupt(trial);
-        await write(12_000, 10_000);
-        const before = await watchedEvents();
-        await resume();
-        // etcd has queued some events for the watch that was open.
-        expect((await watchedEvents()) - before).to.be.below(1000);
-      });
+    async function startTrial(): Promise<RunningCommand> {
+      await start();
+      const trial = follow();
+      await trial.printed('stderr', /proven/);
+      return trial;
+    }
 
-    it('downloads a large store again only if a compaction can hide a large gap', async () => {
+    async function expectGapWithoutWatch(writeCount: number, resume: () => Promise<unknown>): Promise<void> {
+      await write(writeCount, 10_000);
+      const before = await watchedEvents();
+      await resume();
+      // etcd has queued some events for the watch that was open.
+      expect((await watchedEvents()) - before).to.be.below(1000);
+    }
+
+    it('asks no watch for a large gap after a restart of the trial', async () => {
+      await (await startTrial()).stop();
+      await expectGapWithoutWatch(writesOfLargeGap, () =>
+        follow().printed('stderr', /from a snapshot of etcd[^]*proven/),
+      );
+    });
+
+    itOnce('asks no watch for a large gap after the end of the trial, for the move', async () => {
+      await (await startTrial()).stop();
+      await expectGapWithoutWatch(writesOfLargeGap, moved);
+    });
+
+    itOnce('asks no watch for a large gap after a stop of the process of the trial', async () => {
+      const trial = await startTrial();
+      trial.kill('SIGSTOP');
+      await sleep(2000);
+      await expectGapWithoutWatch(writesBeyondBacklog, () => {
+        trial.kill('SIGCONT');
+        return caughtUp(trial);
+      });
+      expect(trial.stderr).to.include('from a snapshot of etcd');
+    });
+
+    itOnce('asks no watch for a large gap after an outage of Synod', async () => {
+      const trial = await startTrial();
+      for (const daemon of synod.daemons) daemon.kill('SIGSTOP');
+      await expectGapWithoutWatch(writesBeyondBacklog, () => {
+        for (const daemon of synod.daemons) daemon.kill('SIGCONT');
+        return caughtUp(trial);
+      });
+      expect(trial.stderr).to.include('from a snapshot of etcd');
+    });
+
+    itOnce('downloads a large store again only if a compaction can hide a large gap', async () => {
       await start();
       await write(60, 1e6);
       const first = follow();
@@ -139,7 +154,7 @@ for (const version of Object.values(etcdVersions))
       expect((await moved()).stderr).not.to.include('downloading');
     });
 
-    it('stops taking snapshots that do not shorten the gap', async () => {
+    itOnce('stops taking snapshots that do not shorten the gap', async () => {
       await start();
       await write(200, 1);
       await write(60, 1e6);
@@ -168,7 +183,7 @@ for (const version of Object.values(etcdVersions))
         ),
       );
 
-    it('follows long fragments, and refuses a value that Synod cannot store', async () => {
+    itOnce('follows long fragments, and refuses a value that Synod cannot store', async () => {
       await start(`--max-request-bytes=${32 * mebibyte}`);
       const trial = follow();
       await trial.printed('stderr', /proven/);
@@ -189,7 +204,7 @@ for (const version of Object.values(etcdVersions))
       await move.printed('stderr', /Synod is open/);
     });
 
-    it('explains a fragment that is too long, and gets past it', async () => {
+    itOnce('explains a fragment that is too long, and gets past it', async () => {
       await start(`--max-request-bytes=${100 * mebibyte}`);
       const trial = follow();
       await trial.printed('stderr', /proven/);

@@ -9,25 +9,24 @@ import { importStepToWire } from '../../../src/state/codec/administration-wire.j
 import { failure, put, puts, range, txn } from '../../api/etcd/etcd-client.js';
 import { RunningCommand } from '../../system/processes/command.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../../system/processes/temporary-directory.js';
-import { etcdMembers, programOf, type EtcdMembers } from '../../support/etcd-members.js';
+import { etcdMembers, type EtcdMembers } from '../../support/etcd-members.js';
 import { stopProcesses } from '../../support/process.js';
 import { hangLimitMs } from '../../support/run-settings.js';
 import { until } from '../../support/until.js';
 import { callAt, enableAuth, loggedIn, passwordOf } from '../../support/users.js';
+import { casesOf, newestEtcd, oldestEtcd } from './version-cases.js';
 
-for (const [version, program] of [
-  ['3.7', programOf('etcd', 'etcd')],
-  ['3.4', ['/usr/bin/etcd']],
-] as const)
-  describe(`synod migrate --follow, beside etcd ${version}`, function () {
+for (const version of [newestEtcd, oldestEtcd])
+  describe(`synod migrate --follow, beside etcd ${version.name}`, function () {
     this.timeout(5 * hangLimitMs);
+    const { itOnce, itAlsoOnOldest } = casesOf(version);
     let directory: TemporaryDirectory;
     let etcd: EtcdMembers;
     let synod: EtcdMembers;
     const fresh = (name: string) => join(mkdtempSync(join(directory.path, 'file-')), name);
 
     async function start(count: number, ...flags: string[]) {
-      etcd = await etcdMembers('etcd', fresh('etcd'), 1, ['--bcrypt-cost=4'], { program });
+      etcd = await etcdMembers('etcd', fresh('etcd'), 1, ['--bcrypt-cost=4'], version);
       synod = await etcdMembers('synod', fresh('synod'), count, ['--election-timeout=500', ...flags]);
       await Promise.all([etcd.start(), synod.start()]);
       await callAt(etcd.address)(KVService.put, put('secret/a', 'hidden'));
@@ -69,7 +68,7 @@ for (const [version, program] of [
       await directory.remove();
     });
 
-    it('compacts with etcd, resumes after every outage, and passes its copy to the move', async () => {
+    itOnce('compacts with etcd, resumes after every outage, and passes its copy to the move', async () => {
       await start(3, '--quota-backend-bytes=33554432');
       const call = callAt(etcd.address);
       let trial = follow();
@@ -92,8 +91,11 @@ for (const [version, program] of [
 
       const imports = await metric('imports_total');
       for (const cluster of [etcd, synod]) {
+        const earlierLength = trial.stderr.length;
         await cluster.stop();
-        await sleep(8000);
+        await trial.until('the outage ends an attempt', () =>
+          trial.stderr.includes('; retrying', earlierLength),
+        );
         await cluster.start();
         await proven();
       }
@@ -134,79 +136,85 @@ for (const [version, program] of [
       expect((await callAt(synod.address)(LeaseService.leaseLeases, {})).leases).to.deep.equal([{ ID: 9n }]);
     });
 
-    it('finds that etcd has another past, refuses another cluster, and restores a snapshot only with its flag', async () => {
-      await start(1);
-      const call = callAt(etcd.address);
-      await etcd.stop('SIGTERM');
-      const past = fresh('past');
-      cpSync(etcd.directoryOf(0), past, { recursive: true });
-      await etcd.start();
-      await call(KVService.put, put('fork', 'one'));
-      const first = follow();
-      await proven();
-      await first.stop();
-      await etcd.stop();
-      rmSync(etcd.directoryOf(0), { recursive: true });
-      cpSync(past, etcd.directoryOf(0), { recursive: true });
-      await etcd.start();
-      await call(KVService.put, put('fork', 'two'));
-      await call(KVService.put, put('mark', ''));
-      const second = follow();
-      await second.printed('stderr', /differ at the key "fork"[^]*proven/);
-      expect([await metric('imports_total'), await metric('mismatches_total')]).to.deep.equal([2, 1]);
-      expect(await status()).to.include('mismatches 1. Unless etcd was restored');
+    itAlsoOnOldest(
+      'finds that etcd has another past, refuses another cluster, and restores a snapshot only with its flag',
+      async () => {
+        await start(1);
+        const call = callAt(etcd.address);
+        await etcd.stop('SIGTERM');
+        const past = fresh('past');
+        cpSync(etcd.directoryOf(0), past, { recursive: true });
+        await etcd.start();
+        await call(KVService.put, put('fork', 'one'));
+        const first = follow();
+        await proven();
+        await first.stop();
+        await etcd.stop();
+        rmSync(etcd.directoryOf(0), { recursive: true });
+        cpSync(past, etcd.directoryOf(0), { recursive: true });
+        await etcd.start();
+        await call(KVService.put, put('fork', 'two'));
+        await call(KVService.put, put('mark', ''));
+        const second = follow();
+        await second.printed('stderr', /differ at the key "fork"[^]*proven/);
+        expect([await metric('imports_total'), await metric('mismatches_total')]).to.deep.equal([2, 1]);
+        expect(await status()).to.include('mismatches 1. Unless etcd was restored');
 
-      const file = fresh('trial.synod');
-      expect((await command(`snapshot save ${file}`).exited).exit).to.equal(0);
-      await second.stop();
-      const other = await etcdMembers('etcd', fresh('other'), 1, [], { program });
-      await other.start();
-      for (const mode of ['--follow', '--fence']) {
-        const { exit, stderr } = await command(`migrate ${mode} --from ${other.address}`).exited;
-        expect([exit, stderr.includes('copy of another cluster')], stderr).to.deep.equal([3, true]);
-      }
+        const file = fresh('trial.synod');
+        expect((await command(`snapshot save ${file}`).exited).exit).to.equal(0);
+        await second.stop();
+        const other = await etcdMembers('etcd', fresh('other'), 1, [], version);
+        await other.start();
+        for (const mode of ['--follow', '--fence']) {
+          const { exit, stderr } = await command(`migrate ${mode} --from ${other.address}`).exited;
+          expect([exit, stderr.includes('copy of another cluster')], stderr).to.deep.equal([3, true]);
+        }
 
-      const restored = await etcdMembers('synod', fresh('restored'), 1);
-      const peers = `1=${restored.peers[0]!.slice('http://'.length)}`;
-      const place = ['--data-dir', fresh('data'), '--id', '1', '--peers', peers];
-      const restore = (...flags: string[]) =>
-        new RunningCommand(['snapshot', 'restore', file, ...place, ...flags]).exited;
-      expect((await restore()).stderr).to.include('--without-users-and-leases');
-      const { stdout } = await restore('--without-users-and-leases', '--json');
-      const { clusterId } = JSON.parse(stdout) as { clusterId: string };
-      const server = new RunningCommand([
-        'serve',
-        ...place,
-        '--cluster-id',
-        clusterId,
-        '--listen',
-        restored.address,
-      ]);
-      await server.until('it accepts a write', () =>
-        callAt(restored.address)(KVService.put, put('new', '')).then(() => true),
-      );
-      expect(
-        (await callAt(restored.address)(KVService.range, range('fork'))).kvs[0]!.value.toString(),
-      ).to.equal('two');
-    });
+        const restored = await etcdMembers('synod', fresh('restored'), 1);
+        const peers = `1=${restored.peers[0]!.slice('http://'.length)}`;
+        const place = ['--data-dir', fresh('data'), '--id', '1', '--peers', peers];
+        const restore = (...flags: string[]) =>
+          new RunningCommand(['snapshot', 'restore', file, ...place, ...flags]).exited;
+        expect((await restore()).stderr).to.include('--without-users-and-leases');
+        const { stdout } = await restore('--without-users-and-leases', '--json');
+        const { clusterId } = JSON.parse(stdout) as { clusterId: string };
+        const server = new RunningCommand([
+          'serve',
+          ...place,
+          '--cluster-id',
+          clusterId,
+          '--listen',
+          restored.address,
+        ]);
+        await server.until('it accepts a write', () =>
+          callAt(restored.address)(KVService.put, put('new', '')).then(() => true),
+        );
+        expect(
+          (await callAt(restored.address)(KVService.range, range('fork'))).kvs[0]!.value.toString(),
+        ).to.equal('two');
+      },
+    );
 
-    it('ends an earlier watch, and hides the copy if etcd enables authentication between two commands', async () => {
-      await start(1);
-      const watch = command('watch secret/ --prefix');
-      await until('the watch is open', hangLimitMs, async () =>
-        /^synod_watches 1$/m.test(await synod.page(0, '/metrics')) ? true : undefined,
-      );
-      const first = follow();
-      await proven();
-      expect(await synod.page(0, '/metrics')).to.match(/^synod_watches 0$/m);
-      expect(watch.stdout).not.to.include('hidden');
-      await first.stop();
-      await enableAuth(callAt(etcd.address));
-      expect((await follow().exited).exit).to.equal(3);
-      expect((await command('du').exited).stderr).to.include('etcd restricts access');
-    });
+    itAlsoOnOldest(
+      'ends an earlier watch, and hides the copy if etcd enables authentication between two commands',
+      async () => {
+        await start(1);
+        const watch = command('watch secret/ --prefix');
+        await until('the watch is open', hangLimitMs, async () =>
+          /^synod_watches 1$/m.test(await synod.page(0, '/metrics')) ? true : undefined,
+        );
+        const first = follow();
+        await proven();
+        expect(await synod.page(0, '/metrics')).to.match(/^synod_watches 0$/m);
+        expect(watch.stdout).not.to.include('hidden');
+        await first.stop();
+        await enableAuth(callAt(etcd.address));
+        expect((await follow().exited).exit).to.equal(3);
+        expect((await command('du').exited).stderr).to.include('etcd restricts access');
+      },
+    );
 
-    it('reads each value once for a proof, and reports a copy that cannot advance', async () => {
+    itOnce('reads each value once for a proof, and reports a copy that cannot advance', async () => {
       await start(1, '--quota-backend-bytes=50000000');
       const call = callAt(etcd.address);
       for (let batch = 0; batch < 60; batch += 1)
@@ -244,7 +252,7 @@ for (const [version, program] of [
       expect((await command('du').exited).stderr).to.include('etcd restricts access');
     });
 
-    it('reports a replica that it cannot compare, until it can', async () => {
+    itOnce('reports a replica that it cannot compare, until it can', async () => {
       await start(3);
       await synod.daemons[2]!.stop();
       const trial = follow();
@@ -260,7 +268,7 @@ for (const [version, program] of [
       await failures(0);
     });
 
-    it('compares a replica that returns, without waiting for its turn', async () => {
+    itOnce('compares a replica that returns, without waiting for its turn', async () => {
       await start(3);
       await synod.daemons[0]!.stop();
       const trial = command(`migrate --follow --from ${etcd.address} --timeout 3s`);
@@ -269,7 +277,7 @@ for (const [version, program] of [
       await trial.printed('stderr', new RegExp(`proven: Synod at ${synod.addresses[0]}`));
     });
 
-    it('shows nothing without an access file once etcd has authentication', async () => {
+    itAlsoOnOldest('shows nothing without an access file once etcd has authentication', async () => {
       await start(1);
       const anonymous = follow();
       await proven();
@@ -304,25 +312,28 @@ for (const [version, program] of [
       expect((await call(ImportServiceService.apply, { step })).copiedRevision).to.equal(0);
     });
 
-    it('shows the copy of an etcd with authentication to the administrator of an access file, and resumes for it', async () => {
-      const access = fresh('access.json');
-      const tokens = { admin: 'a'.repeat(32), reader: 'r'.repeat(32) };
-      const hashOf = (token: string) => createHash('sha256').update(token).digest('hex');
-      const userOf = (role: string, token: string) => ({ roles: [role], tokenHashes: [hashOf(token)] });
-      const users = { admin: userOf('root', tokens.admin), reader: userOf('all', tokens.reader) };
-      writeFileSync(access, JSON.stringify({ users, roles: { all: { read: [''] } } }));
-      await start(1, `--access=${access}`);
-      await enableAuth(callAt(etcd.address));
-      const root = await loggedIn(etcd.address, 'root');
-      for (let count = 0; count < 2; count += 1) {
-        const trial = follow(' --from-user root', { SYNOD_TOKEN: tokens.admin });
-        await proven(root);
-        await trial.stop();
-      }
-      expect(await metric('imports_total')).to.equal(1);
-      expect((await command('du', { SYNOD_TOKEN: tokens.admin }).exited).stdout).to.include('secret/');
-      expect(await pageOfKeys(tokens.admin)).to.include('secret/');
-      expect((await command('du', { SYNOD_TOKEN: tokens.reader }).exited).exit).to.equal(3);
-      expect(await pageOfKeys(tokens.reader)).to.include('Only an administrator');
-    });
+    itOnce(
+      'shows the copy of an etcd with authentication to the administrator of an access file, and resumes for it',
+      async () => {
+        const access = fresh('access.json');
+        const tokens = { admin: 'a'.repeat(32), reader: 'r'.repeat(32) };
+        const hashOf = (token: string) => createHash('sha256').update(token).digest('hex');
+        const userOf = (role: string, token: string) => ({ roles: [role], tokenHashes: [hashOf(token)] });
+        const users = { admin: userOf('root', tokens.admin), reader: userOf('all', tokens.reader) };
+        writeFileSync(access, JSON.stringify({ users, roles: { all: { read: [''] } } }));
+        await start(1, `--access=${access}`);
+        await enableAuth(callAt(etcd.address));
+        const root = await loggedIn(etcd.address, 'root');
+        for (let count = 0; count < 2; count += 1) {
+          const trial = follow(' --from-user root', { SYNOD_TOKEN: tokens.admin });
+          await proven(root);
+          await trial.stop();
+        }
+        expect(await metric('imports_total')).to.equal(1);
+        expect((await command('du', { SYNOD_TOKEN: tokens.admin }).exited).stdout).to.include('secret/');
+        expect(await pageOfKeys(tokens.admin)).to.include('secret/');
+        expect((await command('du', { SYNOD_TOKEN: tokens.reader }).exited).exit).to.equal(3);
+        expect(await pageOfKeys(tokens.reader)).to.include('Only an administrator');
+      },
+    );
   });

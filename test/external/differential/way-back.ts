@@ -21,12 +21,14 @@ import { stopProcesses } from '../../support/process.js';
 import { hangLimitMs } from '../../support/run-settings.js';
 import { until } from '../../support/until.js';
 import { callAt, enableAuth, loggedIn, passwordOf, shopRange, type CallMethod } from '../../support/users.js';
+import { casesOf } from './version-cases.js';
 
 const asRoot = ['--user', 'root', '--to-user', 'root'];
 
 export const describeWayBack = (version: EtcdVersion) =>
   describe(`the way back to etcd ${version.name}`, function () {
     this.timeout(5 * hangLimitMs);
+    const { itOnce, itAlsoOnOldest } = casesOf(version);
     let directory: TemporaryDirectory;
     let parent: string;
     let file: string;
@@ -123,19 +125,22 @@ export const describeWayBack = (version: EtcdVersion) =>
     afterEach(stopProcesses);
     after(() => directory.remove());
 
-    it('is aborted once etcd has stopped, even if it has advertised the address of Synod, but not while it is only slow', async () => {
-      await planEtcd(1, `--advertise-client-urls=http://${synod.address}`);
-      await restoreUnwatched();
-      await disarm();
-      await goBack(3);
-      etcd.daemons[0]!.kill('SIGSTOP');
-      expect(await run(3, '--abort', '--timeout', '2s')).to.include('may be a member that is slow');
-      await etcd.stop();
-      await run(0, '--abort');
-      expect(await accepts(atSynod)).to.equal(true);
-    });
+    itOnce(
+      'is aborted once etcd has stopped, even if it has advertised the address of Synod, but not while it is only slow',
+      async () => {
+        await planEtcd(1, `--advertise-client-urls=http://${synod.address}`);
+        await restoreUnwatched();
+        await disarm();
+        await goBack(3);
+        etcd.daemons[0]!.kill('SIGSTOP');
+        expect(await run(3, '--abort', '--timeout', '2s')).to.include('may be a member that is slow');
+        await etcd.stop();
+        await run(0, '--abort');
+        expect(await accepts(atSynod)).to.equal(true);
+      },
+    );
 
-    it('accepts a time to live that etcd raises to its minimum', async () => {
+    itOnce('accepts a time to live that etcd raises to its minimum', async () => {
       await planEtcd(1, '--election-timeout=3000');
       await atSynod(LeaseService.leaseGrant, { ID: 4n, TTL: 4n });
       const renewals = new EtcdClient(synod.address);
@@ -160,7 +165,7 @@ export const describeWayBack = (version: EtcdVersion) =>
       expect(await goBack(0)).to.match(/^keys +2$/m);
     });
 
-    it('refuses a login that etcd would reject, in a dry run and before the freeze', async () => {
+    itAlsoOnOldest('refuses a login that etcd would reject, in a dry run and before the freeze', async () => {
       await enableAuth(atSynod);
       const logins = [
         [[], passwordOf('root'), 'give --to-user'],
@@ -179,23 +184,26 @@ export const describeWayBack = (version: EtcdVersion) =>
       await goBack(0, ...asRoot);
     });
 
-    it('refuses a cluster that only an access file protects, until stored users are enabled', async () => {
-      const access = join(parent, 'access.json');
-      const tokenHashes = [createHash('sha256').update(passwordOf('root')).digest('hex')];
-      writeFileSync(access, JSON.stringify({ users: { admin: { roles: ['root'], tokenHashes } } }));
-      await restartSynod('--access', access);
-      const asAdmin = ['--user', 'admin', '--to-user', 'root'];
-      for (const action of [['--dry-run'], ['--snapshot', file], ['--snapshot', file, '--accept-loss']])
-        expect(await run(3, ...action, ...asAdmin)).to.include('etcdctl auth enable');
-      await enableAuth(callAt(synod.address, passwordOf('root')));
-      await restoreUnwatched(...asAdmin);
-      await goBack(0, ...asAdmin);
-      expect(await failure(callAt(etcd.address)(KVService.range, range('old')))).to.include(
-        'user name is empty',
-      );
-    });
+    itOnce(
+      'refuses a cluster that only an access file protects, until stored users are enabled',
+      async () => {
+        const access = join(parent, 'access.json');
+        const tokenHashes = [createHash('sha256').update(passwordOf('root')).digest('hex')];
+        writeFileSync(access, JSON.stringify({ users: { admin: { roles: ['root'], tokenHashes } } }));
+        await restartSynod('--access', access);
+        const asAdmin = ['--user', 'admin', '--to-user', 'root'];
+        for (const action of [['--dry-run'], ['--snapshot', file], ['--snapshot', file, '--accept-loss']])
+          expect(await run(3, ...action, ...asAdmin)).to.include('etcdctl auth enable');
+        await enableAuth(callAt(synod.address, passwordOf('root')));
+        await restoreUnwatched(...asAdmin);
+        await goBack(0, ...asAdmin);
+        expect(await failure(callAt(etcd.address)(KVService.range, range('old')))).to.include(
+          'user name is empty',
+        );
+      },
+    );
 
-    it('is refused while a relay leads to another etcd, or to none', async () => {
+    itOnce('is refused while a relay leads to another etcd, or to none', async () => {
       const other = await etcdMembers('etcd', join(parent, 'other'), 1, [], version);
       await other.start();
       const [relay = '', nowhere = ''] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
@@ -218,12 +226,12 @@ export const describeWayBack = (version: EtcdVersion) =>
       expect(await has('probe')).to.equal(true);
     });
 
-    it('checks the path of the snapshot in a dry run', async () => {
+    itOnce('checks the path of the snapshot in a dry run', async () => {
       await run(3, '--dry-run', '--snapshot', join(parent, 'missing', 'back.db'));
       expect(await run(3, '--dry-run', '--snapshot', join(parent, 'synod'))).to.include('already exists');
     });
 
-    it('makes no call for each of 10,000 leases', async () => {
+    itOnce('makes no call for each of 10,000 leases', async () => {
       const client = new EtcdClient(synod.address);
       await forEachConcurrently(Array.from({ length: 10_000 }).keys(), async (index) => {
         await client.leaseGrant({ ID: BigInt(index + 1), TTL: 3600n });
@@ -250,31 +258,34 @@ export const describeWayBack = (version: EtcdVersion) =>
       expect(calls).to.be.within(1, 200);
     });
 
-    it('renews the leases on a few streams after a restart, and counts an overdue one', async () => {
-      const client = new EtcdClient(synod.address);
-      await forEachConcurrently(Array.from({ length: 2000 }).keys(), async (index) => {
-        await client.leaseGrant({ ID: BigInt(index + 2), TTL: 3600n });
-      });
-      await client.leaseGrant({ ID: 1n, TTL: 2n });
-      const timer = setInterval(() => void client.leaseKeepAlive([{ ID: 1n }]).catch(() => undefined), 100);
-      await restoreUnwatched().finally(() => clearInterval(timer));
-      client.close();
-      await until('the lease is overdue', hangLimitMs, async () => {
-        const { TTL } = await callAt(etcd.address)(LeaseService.leaseTimeToLive, { ID: 1n, keys: false });
-        return TTL < 0n || undefined;
-      });
-      expect(
-        JSON.parse((await goBack(0, '--json')).split('\n').find((line) => line.startsWith('{'))!),
-      ).to.include({
-        leases: 2001,
-        endedLeases: 1,
-      });
-      const metrics = await etcd.page(0, '/metrics');
-      expect(Number(/^etcd_debugging_lease_renewed_total (\d+)$/m.exec(metrics)![1])).to.be.at.least(2000);
-      expect(Number(/^grpc_server_started_total.*LeaseKeepAlive.* (\d+)$/m.exec(metrics)![1])).to.be.below(
-        200,
-      );
-    });
+    itAlsoOnOldest(
+      'renews the leases on a few streams after a restart, and counts an overdue one',
+      async () => {
+        const client = new EtcdClient(synod.address);
+        await forEachConcurrently(Array.from({ length: 2000 }).keys(), async (index) => {
+          await client.leaseGrant({ ID: BigInt(index + 2), TTL: 3600n });
+        });
+        await client.leaseGrant({ ID: 1n, TTL: 2n });
+        const timer = setInterval(() => void client.leaseKeepAlive([{ ID: 1n }]).catch(() => undefined), 100);
+        await restoreUnwatched().finally(() => clearInterval(timer));
+        client.close();
+        await until('the lease is overdue', hangLimitMs, async () => {
+          const { TTL } = await callAt(etcd.address)(LeaseService.leaseTimeToLive, { ID: 1n, keys: false });
+          return TTL < 0n || undefined;
+        });
+        expect(
+          JSON.parse((await goBack(0, '--json')).split('\n').find((line) => line.startsWith('{'))!),
+        ).to.include({
+          leases: 2001,
+          endedLeases: 1,
+        });
+        const metrics = await etcd.page(0, '/metrics');
+        expect(Number(/^etcd_debugging_lease_renewed_total (\d+)$/m.exec(metrics)![1])).to.be.at.least(2000);
+        expect(Number(/^grpc_server_started_total.*LeaseKeepAlive.* (\d+)$/m.exec(metrics)![1])).to.be.below(
+          200,
+        );
+      },
+    );
 
     describe('after etcd was disarmed and written to', () => {
       const writes = 'etcd has all writes of Synod, and also the revisions 3 to 4, which Synod lacks';
@@ -285,7 +296,7 @@ export const describeWayBack = (version: EtcdVersion) =>
         for (const key of ['new', 'newer']) await callAt(etcd.address)(KVService.put, put(key, ''));
       });
 
-      it('names the writes of each store, and can keep them', async () => {
+      itOnce('names the writes of each store, and can keep them', async () => {
         expect(await goBack(3))
           .to.include(writes)
           .and.include('--accept-loss');
@@ -295,7 +306,7 @@ export const describeWayBack = (version: EtcdVersion) =>
         expect(await run(3, '--abort')).to.include('too late');
       });
 
-      it('aborts only with --accept-loss, also when etcd has stopped', async () => {
+      itOnce('aborts only with --accept-loss, also when etcd has stopped', async () => {
         for (const flags of [[], ['--accept-loss']])
           expect(await run(3, '--abort', ...flags)).to.include(writes);
         await etcd.stop();
@@ -307,7 +318,7 @@ export const describeWayBack = (version: EtcdVersion) =>
         expect(await accepts(atSynod)).to.equal(true);
       });
 
-      it('does not forget those writes after a new restore', async () => {
+      itOnce('does not forget those writes after a new restore', async () => {
         await goBack(3);
         await restore();
         await startEtcd();
@@ -340,7 +351,7 @@ export const describeWayBack = (version: EtcdVersion) =>
       expect(output.includes('revisions 3 to 3, which Synod lacks')).to.equal(isDeleted);
     });
 
-    it('never hands over to another cluster, and never releases an empty one', async () => {
+    itOnce('never hands over to another cluster, and never releases an empty one', async () => {
       await (await freeze()).stop();
       await startEtcd();
       for (const key of ['a', 'b']) await callAt(etcd.address)(KVService.put, put(key, ''));
@@ -355,22 +366,25 @@ export const describeWayBack = (version: EtcdVersion) =>
       expect(await goBack(3)).to.include('lacks writes of Synod');
     });
 
-    it('checks the members that --to lacks, before an abort and before the handover', async () => {
-      await planEtcd(3);
-      const first = [etcd.address];
-      await (await freeze([], first)).stop();
-      await restore();
-      await startEtcd([0, 1]);
-      const command = await freeze([], first);
-      await command.printed('stderr', new RegExp(`${etcd.peers[2]} is not in --to`));
-      await command.stop();
-      await etcd.daemons[0]!.stop();
-      expect(await ended(start(['--abort'], first), 3)).to.include(`${etcd.addresses[1]} responds`);
-      await startEtcd([0, 2]);
-      await ended(start(['--snapshot', file], first), 0);
-    });
+    itAlsoOnOldest(
+      'checks the members that --to lacks, before an abort and before the handover',
+      async () => {
+        await planEtcd(3);
+        const first = [etcd.address];
+        await (await freeze([], first)).stop();
+        await restore();
+        await startEtcd([0, 1]);
+        const command = await freeze([], first);
+        await command.printed('stderr', new RegExp(`${etcd.peers[2]} is not in --to`));
+        await command.stop();
+        await etcd.daemons[0]!.stop();
+        expect(await ended(start(['--abort'], first), 3)).to.include(`${etcd.addresses[1]} responds`);
+        await startEtcd([0, 2]);
+        await ended(start(['--snapshot', file], first), 0);
+      },
+    );
 
-    it('refuses members that were restored as separate clusters with equal ids', async () => {
+    itOnce('refuses members that were restored as separate clusters with equal ids', async () => {
       const others = await etcdMembers('etcd', join(parent, 'other'), 1, [], version);
       const to = [etcd.address, others.address];
       const command = await freeze([], to);

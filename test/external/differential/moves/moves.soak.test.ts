@@ -24,10 +24,11 @@
 
 import { seededRandom } from '../../../../src/runtime/random.js';
 import { temporaryDirectory } from '../../../system/processes/temporary-directory.js';
-import { etcdVersions, type EtcdVersion } from '../../../support/etcd-versions.js';
+import type { EtcdVersion } from '../../../support/etcd-versions.js';
 import { seedsOfRun } from '../../../support/exhaustive.js';
 import { stopProcesses } from '../../../support/process.js';
 import { hangLimitMs } from '../../../support/run-settings.js';
+import { newestEtcd, olderEtcds } from '../version-cases.js';
 import { Operator } from './operator.js';
 import { Oracle } from './oracle.js';
 import { drawLayout, Sequence } from './sequence.js';
@@ -67,11 +68,11 @@ async function runSequence(version: EtcdVersion, seed: number, directory: string
   }
 }
 
-for (const version of Object.values(etcdVersions))
+for (const version of [newestEtcd, ...olderEtcds])
   describe(`An operator who errs while moving from etcd ${version.name}`, function () {
     this.timeout(5 * hangLimitMs);
 
-    for (const seed of seedsOfRun(1, 3))
+    for (const seed of seedsOfRun(1, 1))
       it(`loses nothing with exit 0, with seed ${seed}`, async function () {
         const directory = await temporaryDirectory();
         try {

@@ -1,0 +1,4 @@
+import { describeHoles } from './fence-holes.js';
+import { newestEtcd } from './version-cases.js';
+
+describeHoles(newestEtcd);

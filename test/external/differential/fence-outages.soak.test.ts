@@ -1,0 +1,4 @@
+import { describeFence } from './fence.js';
+import { newestEtcd } from './version-cases.js';
+
+describeFence(newestEtcd, 'outage');

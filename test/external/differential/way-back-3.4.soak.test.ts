@@ -1,4 +1,0 @@
-import { etcdVersions } from '../../support/etcd-versions.js';
-import { describeWayBack } from './way-back.js';
-
-describeWayBack(etcdVersions['3.4']);
