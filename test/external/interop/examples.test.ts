@@ -7,7 +7,7 @@ import { promisify } from 'node:util';
 import { KVServiceService as service } from '../../../gen/synod/kv/v1/kv.js';
 import { version } from '../../../src/bootstrap/defaults.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../../system/processes/temporary-directory.js';
-import { itWhenExhaustive, variantsOfRun } from '../../support/exhaustive.js';
+import { variantsOfRun } from '../../support/exhaustive.js';
 import { freePorts } from '../../support/free-ports.js';
 import { startLocalCluster, type LocalCluster } from '../../support/local-cluster.js';
 
@@ -67,27 +67,20 @@ describe('the instructions for a first client', function () {
   });
   after(() => Promise.all([cluster.close(), directory.remove()]));
 
-  // The short form leaves installations to install.test.ts.
-  itWhenExhaustive(
-    'install the package in an empty folder, and run the program of docs/reference/clerk.md',
-    async () => {
-      const folder = join(directory.path, 'program');
-      await mkdir(folder);
-      await shell(`npm pack --pack-destination ${directory.path}`, '.');
-      await shell(`npm install --prefix . --no-audit ../synod-${version}.tgz`, folder);
-      await writeFile(
-        join(folder, 'hello.mjs'),
-        await codeBlock('docs/reference/clerk.md', 'Example', cluster.endpoints),
-      );
-      expect(await shell('node hello.mjs', folder)).to.equal('hello, world\nblue\n');
-      expect(await shell('node_modules/.bin/synod --version', folder)).to.equal(`${version}\n`);
-    },
-  );
-
-  itWhenExhaustive('install the command for a whole machine', async () => {
-    const prefix = join(directory.path, 'global');
-    await shell(`make package && npm install --global ./build/synod-${version}.tgz --prefix ${prefix}`, '.');
-    expect(await shell('bin/synod --version', prefix)).to.equal(`${version}\n`);
+  it('install the package in a folder and for a whole machine, and run the program of docs/reference/clerk.md', async () => {
+    const folder = join(directory.path, 'program');
+    const install = `npm install --no-audit --prefer-offline ../synod-${version}.tgz`;
+    await mkdir(folder);
+    // The script `prepare` could replace build/ under other tests. install.test.ts runs it in a clone.
+    await shell(`npm pack --ignore-scripts --pack-destination ${directory.path}`, '.');
+    await shell(`${install} --prefix . && ${install} --global --prefix ../global`, folder);
+    await writeFile(
+      join(folder, 'hello.mjs'),
+      await codeBlock('docs/reference/clerk.md', 'Example', cluster.endpoints),
+    );
+    expect(await shell('node hello.mjs', folder)).to.equal('hello, world\nblue\n');
+    for (const command of ['node_modules/.bin/synod', '../global/bin/synod'])
+      expect(await shell(`${command} --version`, folder)).to.equal(`${version}\n`);
   });
 
   for (const language of variantsOfRun(['Go', 'Python', 'Java'])) {

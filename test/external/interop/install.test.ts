@@ -4,9 +4,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
-import { version } from '../../../src/bootstrap/defaults.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../../system/processes/temporary-directory.js';
-import { itWhenExhaustive } from '../../support/exhaustive.js';
 
 const run = async (cwd: string, program: string, ...words: string[]): Promise<string> =>
   (await promisify(execFile)(program, words, { cwd })).stdout;
@@ -32,19 +30,11 @@ describe('npm install in an empty folder', function () {
   beforeEach(async () => (directory = await temporaryDirectory()));
   afterEach(() => directory.remove());
 
-  const expectServes = async (source: string) => {
+  // An installation from git builds a second copy, and then installs the files that `npm pack` selects.
+  it('of the last commit yields a package that serves a put and a get', async () => {
+    const source = `git+${pathToFileURL('.').href.replace(/\/$/, '')}`;
     await run(directory.path, 'npm', 'install', '--prefix', '.', '--no-audit', '--prefer-offline', source);
     await writeFile(join(directory.path, 'program.mjs'), program);
     expect(await run(directory.path, process.execPath, 'program.mjs')).to.equal('hello, world\n');
-  };
-
-  // An installation from git builds a second copy, and then packs the same files.
-  itWhenExhaustive('of the last commit yields a package that serves a put and a get', async () => {
-    await expectServes(`git+${pathToFileURL('.').href.replace(/\/$/, '')}`);
-  });
-
-  it('of the packed file does the same', async () => {
-    await run('.', 'npm', 'pack', '--pack-destination', directory.path);
-    await expectServes(`./synod-${version}.tgz`);
   });
 });
