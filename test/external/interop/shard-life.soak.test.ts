@@ -14,6 +14,8 @@ import { until } from '../../support/until.js';
 
 const mebibyte = 2 ** 20;
 const [tenantCount, keysPerTransaction, valueBytes] = [24, 40, 4096];
+/** The balancer weighs a smaller store only near a quota. A drain would then spread the shards by their number, also to the small group 1. */
+const weighedBytes = 64 * mebibyte;
 const valueOf = (key: string) => key.padEnd(valueBytes, '.');
 
 async function etcdctl(endpoints: readonly string[], words: readonly string[], input = '') {
@@ -38,7 +40,7 @@ describe('a store that outgrows one group', () => {
     const flagsOf = (index: number) => [
       '--keep-history',
       '--quota-backend-bytes',
-      `${(index === 0 ? 64 : 256) * mebibyte}`,
+      `${(index === 0 ? 24 : 96) * mebibyte}`,
     ];
     const groups = await Promise.all([0, 1, 2].map((index) => flaggedCluster(flagsOf(index))));
     const [root, ...others] = groups as [FlaggedCluster, ...FlaggedCluster[]];
@@ -73,7 +75,7 @@ describe('a store that outgrows one group', () => {
       return code === 0 ? undefined : stderr;
     };
     const expectAll = async () => {
-      // The list has about 200 MB, so only a hang may end it.
+      // The list has about 70 MB, so only a hang may end it.
       const list = ['get', '--prefix', '/tenants/', `--command-timeout=${hangLimitMs}ms`];
       const { stdout, stderr } = await etcdctl(root.addresses, list);
       const lines = stdout.split('\n');
@@ -104,16 +106,17 @@ describe('a store that outgrows one group', () => {
       report('all tenants write again');
 
       const failures: string[] = [];
-      for (let round = 1; round <= 6; round += 1) {
+      for (let round = 1; round <= 3; round += 1) {
         const group = groups[round % 3]!;
         const leader = await leaderOf(group);
-        const killed = sleep(500).then(() => group.kill([leader]));
+        // The leader dies during a write, and the data then grows without it.
+        const [interruption] = await Promise.all([write(), sleep(50).then(() => group.kill([leader]))]);
+        if (interruption !== undefined) failures.push(interruption);
         await until('the data grows', 2 * hangLimitMs, async () => {
           const failure = await write();
           if (failure !== undefined) failures.push(failure);
-          return acknowledged.length >= (1 + round / 3) * fullCount || undefined;
+          return acknowledged.length >= (1 + (2 * round) / 3) * fullCount || undefined;
         });
-        await killed;
         await group.start([leader]);
       }
       report(
@@ -148,6 +151,10 @@ describe('a store that outgrows one group', () => {
       await expectAll();
       report(`restored as\n${await atRoot('group', 'list')}`);
 
+      await until('the balancer has weighed the restored shards', hangLimitMs, async () => {
+        const sizes = (await atRoot('shard', 'list', '--json')).matchAll(/"bytes": ?(\d+)/g);
+        return sizes.reduce((sum, [, bytes]) => sum + Number(bytes), 0) >= weighedBytes || undefined;
+      });
       await atRoot('group', 'drain', '2');
       await atRoot('group', 'remove', '2');
       await others[0]!.kill();
