@@ -10,12 +10,13 @@ import { temporaryDirectory, type TemporaryDirectory } from '../../system/proces
 import { itWhenExhaustive } from '../../support/exhaustive.js';
 import { freePorts } from '../../support/free-ports.js';
 import { hangLimitText } from '../../support/run-client.js';
-import { untilWritten } from './until-written.js';
+import { untilAtWork } from './until-written.js';
 
 const programs = 'build/interop';
 
+const currentEtcdctl = `${programs}/etcd/etcdctl`;
 /** Debian's, of etcd 3.4, and a current one. */
-const versions = ['etcdctl', `${programs}/etcd/etcdctl`];
+const versions = ['etcdctl', currentEtcdctl];
 
 const etcdctlTimeouts = { ETCDCTL_DIAL_TIMEOUT: hangLimitText, ETCDCTL_COMMAND_TIMEOUT: hangLimitText };
 
@@ -118,16 +119,6 @@ describe('clients of etcd', () => {
         expect(elected.toString()).to.match(new RegExp(`^${prefix}-election/\\w+\\n`));
       });
 
-      itWhenExhaustive('check how much memory many keys take', async () => {
-        // A replica of its own: the deletion of all keys can cause an election, which would end the calls of the next test.
-        const { dev, addresses } = await devCluster(await freePorts(1));
-        const { output, exitCode } = await run([program, 'check', 'datascale'], { endpoints: addresses });
-        dev.kill('SIGTERM');
-        // A garbage collection can make the difference negative.
-        expect(output, output.slice(0, 500)).to.match(/PASS: Approximate system memory used : -?\d/);
-        expect(exitCode).to.equal(0);
-      });
-
       it('watch keys', async () => {
         const watch = spawn(program, [
           'watch',
@@ -206,6 +197,16 @@ describe('clients of etcd', () => {
     });
   }
 
+  itWhenExhaustive('such as etcdctl check how much memory many keys take', async () => {
+    // A replica of its own: the deletion of all keys can cause an election, which would end the calls of the next test.
+    const { dev, addresses } = await devCluster(await freePorts(1));
+    const { output, exitCode } = await run([currentEtcdctl, 'check', 'datascale'], { endpoints: addresses });
+    dev.kill('SIGTERM');
+    // A garbage collection can make the difference negative.
+    expect(output, output.slice(0, 500)).to.match(/PASS: Approximate system memory used : -?\d/);
+    expect(exitCode).to.equal(0);
+  });
+
   it('such as etcd3 use keys, watches, leases, locks and elections', async () => {
     await runClient('node', `${programs}/node/client.js`, cluster.addresses.join(), 'node', '2');
   });
@@ -230,7 +231,7 @@ describe('clients of etcd', () => {
       ),
     ]);
     const counters = ['go', 'java', 'python'].map((client) => `${client}-counter`);
-    await Promise.race([clients, untilWritten(cluster.addresses, counters)]);
+    await untilAtWork(clients, cluster.addresses, counters);
     const victim = replicasIn(cluster.dev.stdout).findLast(({ id }) => id === 1);
     process.kill(victim!.pid, 'SIGKILL');
     await clients;

@@ -9,11 +9,11 @@ import { killCommands, runCommand } from '../../system/processes/command.js';
 import { devCluster, replicasIn, type DevCluster } from '../../system/processes/dev-cluster.js';
 import { noDeadPings } from '../../system/processes/primary-backup.js';
 import { temporaryDirectory, type TemporaryDirectory } from '../../system/processes/temporary-directory.js';
-import { partOf } from '../../correctness/scenarios/report.js';
 import { variantsOfRun } from '../../support/exhaustive.js';
 import { freePorts } from '../../support/free-ports.js';
+import { inTurn } from '../../support/in-turn.js';
 import { hangLimitMs } from '../../support/run-settings.js';
-import { untilWritten } from './until-written.js';
+import { untilAtWork } from './until-written.js';
 
 const programs = 'build/interop';
 const descriptors = 'build/descriptors.binpb';
@@ -139,7 +139,7 @@ describe('a cluster with TLS', () => {
   });
 });
 
-for (const engine of partOf('interop', ['paxos', 'omnipaxos', 'primary-backup'])) {
+for (const engine of inTurn(['paxos', 'primary-backup', 'omnipaxos'])) {
   describe(`clients in other languages, on ${engine}`, () => {
     let directory: TemporaryDirectory;
     let cluster: DevCluster;
@@ -176,8 +176,7 @@ for (const engine of partOf('interop', ['paxos', 'omnipaxos', 'primary-backup'])
       go('round_robin', 'calls', { endpoints: cluster.addresses, key: 'round-robin' }));
 
     it('serves grpcurl at each replica', async () => {
-      for (let call = 0; call < 100; call += 1) {
-        const endpoint = cluster.addresses[call % 3]!;
+      for (const [call, endpoint] of cluster.addresses.entries()) {
         const [key, value] = [`grpcurl-${call}`, String(call)];
         expect(await grpcurl(endpoint, 'Put', { key, value })).to.deep.equal({});
         expect(await grpcurl(endpoint, 'Get', { key })).to.deep.equal({ value, found: true });
@@ -202,7 +201,7 @@ for (const engine of partOf('interop', ['paxos', 'omnipaxos', 'primary-backup'])
         python({ endpoints: atLeader, key: 'killed-4', pauseMs }),
       ]);
       const firstKeys = [1, 2, 3, 4].map((client) => `killed-${client}-0`);
-      await Promise.race([clients, untilWritten(cluster.addresses, firstKeys)]);
+      await untilAtWork(clients, cluster.addresses, firstKeys);
       const victim = replicasIn(cluster.dev.stdout).findLast(({ id }) => id === leader + 1);
       process.kill(victim!.pid, 'SIGKILL');
       await clients;

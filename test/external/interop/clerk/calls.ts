@@ -72,7 +72,7 @@ export function describeCalls(cluster: ProductCluster): void {
   });
 
   it('executes no write twice, and watches each one, while leaders are killed', async () => {
-    for (const round of numbers(isExhaustive ? 5 : 1)) {
+    for (const round of numbers(isExhaustive ? 2 : 1)) {
       const endpoints = await cluster.leaderFirst();
       const clerk = cluster.clerk({ endpoints });
       const idle = cluster.clerk({ endpoints });

@@ -1,13 +1,14 @@
 import { expect } from 'chai';
 import type { Namespace } from '../../../../src/client/index.js';
 import { itWhenExhaustive } from '../../../support/exhaustive.js';
+import { inTurn } from '../../../support/in-turn.js';
 import { startProxy } from '../../../support/proxies.js';
 import { hangLimitMs, isExhaustive } from '../../../support/run-settings.js';
 import { until } from '../../../support/until.js';
 import { describeCalls, describeLogins } from './calls.js';
 import { all, describeCrowds } from './crowds.js';
 import { describeOn, type ProductCluster } from './products.js';
-import { describeRecipes } from './recipes.js';
+import { describeRecoveries } from './recipes.js';
 
 /** Has more calls than nginx takes on one connection. */
 async function expectBurstRunsOnce(clerk: Namespace) {
@@ -21,7 +22,7 @@ async function expectBurstRunsOnce(clerk: Namespace) {
   expect(versions).to.deep.equal(Array<number>(2110).fill(1));
 }
 
-for (const proxy of ['nginx', 'haproxy'] as const) {
+for (const proxy of inTurn(['haproxy', 'nginx'] as const)) {
   const declare = (cluster: ProductCluster) => {
     describeCrowds(cluster);
 
@@ -55,7 +56,7 @@ for (const proxy of ['nginx', 'haproxy'] as const) {
 
     if (!isExhaustive) return;
     describeCalls(cluster);
-    describeRecipes(cluster);
+    describeRecoveries(cluster);
     describe('with authentication', () => describeLogins(cluster));
   };
   describeOn('synod', `a clerk behind ${proxy}`, declare, proxy);

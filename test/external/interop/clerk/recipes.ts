@@ -59,7 +59,6 @@ export function describeRecipes(cluster: ProductCluster): void {
     let prefix: string;
     let space: Namespace;
     const another = () => cluster.clerk().namespace(prefix);
-    const atLeader = async () => cluster.clerk({ endpoints: await cluster.leaderFirst() }).namespace(prefix);
     beforeEach(() => {
       tests += 1;
       prefix = `recipes/é${tests}/`;
@@ -193,46 +192,6 @@ export function describeRecipes(cluster: ProductCluster): void {
       expect(await space.get('n')).to.equal('64');
     });
 
-    it('keeps 64 updates, a mirror and a lock correct while the leader is killed', async () => {
-      const exposed = await atLeader();
-      const mirror = await exposed.mirror();
-      const copy = replay(mirror);
-      const lock = await exposed.lock('lock', { ttlSeconds: 600 });
-      const waiting = exposed.lock('lock', { ttlSeconds: 600 });
-      let isKilled = false;
-      const workers = Array.from({ length: 64 }, async (_, index) => {
-        let acknowledged = 0;
-        let unknown = 0;
-        do {
-          try {
-            await exposed.update(['sum', `own/${index}`], (entries) => entries.map(increment));
-            acknowledged += 1;
-          } catch (error) {
-            if (cluster.product === 'synod') throw error;
-            expect(error).to.include({ outcome: 'unknown' });
-            unknown += 1;
-          }
-        } while (!isKilled);
-        return { acknowledged, unknown };
-      });
-      await eventually('the updates run', () => mirror.has('sum'));
-      await cluster.killLeader(async () => {
-        isKilled = true;
-        await Promise.all(workers);
-      });
-      let sum = 0;
-      for (const [index, { acknowledged, unknown }] of (await Promise.all(workers)).entries()) {
-        const own = Number(await space.get(`own/${index}`));
-        expect(own).to.be.within(acknowledged, acknowledged + unknown);
-        sum += own;
-      }
-      expect(await space.get('sum')).to.equal(String(sum));
-      expect(lock.lost.aborted).to.equal(false);
-      await lock.release();
-      expect((await waiting).fence).to.be.above(lock.fence);
-      for (const each of [mirror, copy]) await untilEqual(each, space);
-    });
-
     it('merges the changes of a mirror for a busy reader, and ends them with the mirror', async () => {
       await fill(space, 'a', 'first');
       const mirror = await space.mirror();
@@ -317,6 +276,61 @@ export function describeRecipes(cluster: ProductCluster): void {
       } finally {
         await members.start([1, 2]);
       }
+    });
+  });
+}
+
+/** The recipes while their connection or their member is lost. */
+export function describeRecoveries(cluster: ProductCluster): void {
+  describe('recipes in an outage', () => {
+    let tests = 0;
+    let prefix: string;
+    let space: Namespace;
+    const atLeader = async () => cluster.clerk({ endpoints: await cluster.leaderFirst() }).namespace(prefix);
+    beforeEach(() => {
+      tests += 1;
+      prefix = `outages/é${tests}/`;
+      space = cluster.clerk().namespace(prefix);
+    });
+
+    it('keeps 64 updates, a mirror and a lock correct while the leader is killed', async () => {
+      const exposed = await atLeader();
+      const mirror = await exposed.mirror();
+      const copy = replay(mirror);
+      const lock = await exposed.lock('lock', { ttlSeconds: 600 });
+      const waiting = exposed.lock('lock', { ttlSeconds: 600 });
+      let isKilled = false;
+      const workers = Array.from({ length: 64 }, async (_, index) => {
+        let acknowledged = 0;
+        let unknown = 0;
+        do {
+          try {
+            await exposed.update(['sum', `own/${index}`], (entries) => entries.map(increment));
+            acknowledged += 1;
+          } catch (error) {
+            if (cluster.product === 'synod') throw error;
+            expect(error).to.include({ outcome: 'unknown' });
+            unknown += 1;
+          }
+        } while (!isKilled);
+        return { acknowledged, unknown };
+      });
+      await eventually('the updates run', () => mirror.has('sum'));
+      await cluster.killLeader(async () => {
+        isKilled = true;
+        await Promise.all(workers);
+      });
+      let sum = 0;
+      for (const [index, { acknowledged, unknown }] of (await Promise.all(workers)).entries()) {
+        const own = Number(await space.get(`own/${index}`));
+        expect(own).to.be.within(acknowledged, acknowledged + unknown);
+        sum += own;
+      }
+      expect(await space.get('sum')).to.equal(String(sum));
+      expect(lock.lost.aborted).to.equal(false);
+      await lock.release();
+      expect((await waiting).fence).to.be.above(lock.fence);
+      for (const each of [mirror, copy]) await untilEqual(each, space);
     });
 
     /** Opens a mirror at the leader, which cannot reconnect before `outage` has ended, and expects it to recover. */

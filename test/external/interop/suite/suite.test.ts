@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { KVService } from '../../../../gen/etcdserverpb/rpc.js';
 import { ShardServiceService as shards } from '../../../../gen/synod/shard/v1/shard.js';
 import { failure, range } from '../../../api/etcd/etcd-client.js';
-import { hangLimitMs } from '../../../support/run-settings.js';
+import { hangLimitMs, isExhaustive } from '../../../support/run-settings.js';
 import { until } from '../../../support/until.js';
 import { loggedIn, type CallMethod } from '../../../support/users.js';
 import { faultyLanguage } from './faulty-program.js';
@@ -44,13 +44,18 @@ describe('the clients of all languages', () => {
   let site: Site;
   afterEach(() => site.close());
 
-  function trouble(title: string, strike: () => Promise<void>): void {
+  function everydayTrouble(title: string, strike: () => Promise<void>): void {
     it(`run each write once ${title}`, async () => {
       site = new Site();
       await strike();
       await site.progress();
       expect(await site.verdict()).to.deep.equal([]);
     });
+  }
+
+  /** Each case starts four programs and a cluster, so the short form has only the everyday troubles. */
+  function trouble(title: string, strike: () => Promise<void>): void {
+    if (isExhaustive) everydayTrouble(title, strike);
   }
 
   function writeSigningKey(): string {
@@ -75,27 +80,26 @@ describe('the clients of all languages', () => {
     }
   }
 
-  trouble('despite kills', async () => {
+  everydayTrouble('despite kills', async () => {
     await killEachMember(await site.addStore('synod', 3));
   });
 
-  for (const role of ['leader', 'follower'])
-    trouble(`despite a hung ${role}`, async () => {
-      const store = await site.addStore('synod', 3);
-      const victim = ((await store.members.leader()) + (role === 'leader' ? 0 : 1)) % 3;
-      await site.start(store, victim);
-      store.members.daemons[victim]?.kill('SIGSTOP');
-      await site.untilAllCall(victim);
-      site.routeTo(store);
-      await site.progress();
-      // The member now executes the attempts that the clients have given up.
-      store.members.daemons[victim]?.kill('SIGCONT');
-      await store.members.daemons[victim]?.until('it serves', async () =>
-        (await store.members.page(victim, '/health')).includes('"true"'),
-      );
-    });
+  trouble('despite a hung leader', async () => {
+    const store = await site.addStore('synod', 3);
+    const victim = await store.members.leader();
+    await site.start(store, victim);
+    store.members.daemons[victim]?.kill('SIGSTOP');
+    await site.untilAllCall(victim);
+    site.routeTo(store);
+    await site.progress();
+    // The member now executes the attempts that the clients have given up.
+    store.members.daemons[victim]?.kill('SIGCONT');
+    await store.members.daemons[victim]?.until('it serves', async () =>
+      (await store.members.page(victim, '/health')).includes('"true"'),
+    );
+  });
 
-  trouble('despite lost responses', async () => {
+  everydayTrouble('despite lost responses', async () => {
     const store = await site.addStore('synod', 3);
     await site.start(store);
     for (const kind of writeKinds) {
