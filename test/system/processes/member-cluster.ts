@@ -78,16 +78,13 @@ export class MemberCluster {
     private readonly founders: readonly number[],
   ) {}
 
-  /** The last `absent` founders never start. */
-  static async start(engine: string, { founders = 3, absent = 0, clerks = 1 } = {}): Promise<MemberCluster> {
+  static async start(engine: string, { founders = 3, clerks = 1 } = {}): Promise<MemberCluster> {
     const addresses = (await freePorts(7)).map((port) => `127.0.0.1:${port}`);
     const ids = Array.from({ length: founders }, (_, index) => index + 1);
     const cluster = new MemberCluster(engine, await temporaryDirectory(), addresses, ids);
-    const started = ids.slice(0, founders - absent);
     try {
-      for (const founder of started.map((id) => cluster.startFounder(id)))
-        await founder.printed('stdout', /\n/);
-      await cluster.serves(...started);
+      for (const founder of ids.map((id) => cluster.startFounder(id))) await founder.printed('stdout', /\n/);
+      await cluster.serves(...ids);
       cluster.#writers = Array.from(
         { length: clerks },
         (_, index) =>
