@@ -1,8 +1,9 @@
 import { expect } from 'chai';
+import { seed } from '../../support/run-settings.js';
 import { killCommands } from '../processes/command.js';
 import { fuzzCluster } from './fuzzer.js';
 
-describe('a cluster that receives random messages', () => {
+describe(`a cluster that receives random messages (seed ${seed})`, () => {
   afterEach(killCommands);
 
   for (const engine of ['paxos', 'omnipaxos', 'primary-backup'] as const) {
@@ -10,7 +11,7 @@ describe('a cluster that receives random messages', () => {
       let refused = 0;
       await fuzzCluster({
         engine,
-        seed: 1,
+        seed,
         count: 1500,
         onProgress: (progress) => (refused = progress.refused),
       });

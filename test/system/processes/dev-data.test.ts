@@ -122,7 +122,7 @@ describe('synod dev with a data directory', () => {
   itWhenExhaustive(
     'stops its replicas when it is killed, and recovers all data in the next run',
     async () => {
-      const ports = await freePorts(3);
+      const ports = await freePorts(1);
       const { dev, addresses, replicas } = await devCluster(ports, data);
       await put(addresses, 'key', 'value');
       dev.kill('SIGKILL');

@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { exitCodes } from '../../../src/cli/errors.js';
 import { peerAddressOf } from '../../../src/server/addresses.js';
@@ -60,8 +61,11 @@ describe('a replica whose state differs from that of the two others', () => {
     expect(await reports()).to.deep.equal([report, report]);
     expect(await status()).to.match(/Replica 3 has stopped, because its state differs .* `--rebuild`/);
 
+    const isQuarantined = () => existsSync(join(directory.path, '3', 'suspect'));
+    expect(isQuarantined()).to.equal(true);
     serve(3, ['--rebuild']);
     await untilHealthy();
+    await until('the quarantine marker is removed', hangLimitMs, () => !isQuarantined() || undefined);
     expect(await reports()).to.deep.equal([undefined, undefined]);
   });
 });

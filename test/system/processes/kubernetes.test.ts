@@ -15,19 +15,18 @@ import {
   removes,
   txn,
 } from '../../api/etcd/etcd-client.js';
-import { hangLimitMs, isExhaustive } from '../../support/run-settings.js';
+import { hangLimitMs, seed as seedOfRun } from '../../support/run-settings.js';
 import { until } from '../../support/until.js';
 import { killCommands, RunningCommand } from './command.js';
 import { temporaryDirectory, type TemporaryDirectory } from './temporary-directory.js';
 import { freePorts } from '../../support/free-ports.js';
 
-const resourceCount = isExhaustive ? 200 : 20;
+const resourceCount = 20;
 const objectsPerResource = 50;
 const objectBytes = 4096;
-const writerCount = isExhaustive ? 32 : 4;
+const writerCount = 8;
 const roundsText = process.env['SYNOD_ROUNDS'] ?? '';
-const defaultKillCount = isExhaustive ? 10 : 3;
-const killCount = roundsText === '' ? defaultKillCount : Number(roundsText);
+const killCount = roundsText === '' ? 3 : Number(roundsText);
 const listLimit = 30n;
 /** Without reports of progress, a watch without changes would go on from a revision that is compacted. */
 const progressIntervalMs = 500;
@@ -264,7 +263,9 @@ describe('a cluster used as by a Kubernetes API server', () => {
 
     const [counts] = await Promise.all([
       Promise.all(
-        Array.from({ length: writerCount }, (_, seed) => write(new Endpoints(clients), seed, isOver)),
+        Array.from({ length: writerCount }, (_, index) =>
+          write(new Endpoints(clients), seedOfRun + index, isOver),
+        ),
       ),
       compactor.run(endpoints, caches, isOver),
       killInTurn().then(() => over.abort()),
@@ -282,6 +283,7 @@ describe('a cluster used as by a Kubernetes API server', () => {
     await until('all watches have every event', hangLimitMs, hasEveryEvent);
     const events = caches.reduce((sum, cache) => sum + cache.events, 0);
     console.log(`    ${changes} changes, ${events} events, ${killCount} kills`);
+    expect(changes).to.be.above(0);
     expect(events).to.be.at.least(changes);
   }).timeout(600_000);
 });

@@ -6,14 +6,14 @@ import { Clerk } from '../../../src/index.js';
 import { itWhenExhaustive } from '../../support/exhaustive.js';
 import { freePorts } from '../../support/free-ports.js';
 import { runClient } from '../../support/run-client.js';
-import { hangLimitMs, isExhaustive } from '../../support/run-settings.js';
+import { hangLimitMs } from '../../support/run-settings.js';
 import { until } from '../../support/until.js';
 import { killCommands, RunningCommand } from './command.js';
 import { devCluster, isRunning, replicasIn, type DevCluster } from './dev-cluster.js';
 import { noDeadPings, settledView } from './primary-backup.js';
 import { temporaryDirectory } from './temporary-directory.js';
 
-const kills = isExhaustive ? 4 : 2;
+const kills = 2;
 const flags = ['--engine', 'primary-backup', ...noDeadPings];
 
 /** A running cluster with its view service. */

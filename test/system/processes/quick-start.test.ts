@@ -1,13 +1,11 @@
 import { expect } from 'chai';
 import { execFile } from 'node:child_process';
-import { rm, symlink } from 'node:fs/promises';
+import { symlink } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { version } from '../../../src/bootstrap/defaults.js';
 import { TestProcess } from '../../support/process.js';
 import { temporaryDirectory } from './temporary-directory.js';
-
-const sockets = ['/tmp/viewservice-socket', '/tmp/pbserver-1', '/tmp/pbserver-2'];
 
 /** The commands of the lab specification. */
 const startTheSystem = `
@@ -21,23 +19,23 @@ const testTheSystem = `
 `;
 
 describe('the quick start', () => {
-  const removeSockets = () => Promise.all(sockets.map((path) => rm(path, { force: true })));
-  beforeEach(removeSockets);
-  afterEach(removeSockets);
-
-  it('runs the commands of the primary/backup lab as written, in build/bin', async () => {
+  it('runs the commands of the primary/backup lab in build/bin', async () => {
+    // Another run of the tests must not meet the same sockets.
+    const directory = await temporaryDirectory();
+    const relocated = (text: string) => text.replaceAll('/tmp/', `${directory.path}/`);
     const shell = new TestProcess(['bash', '-s'], process.env, { directory: 'build/bin', ownGroup: true });
     try {
-      shell.write(startTheSystem);
-      await shell.printed('stdout', /^viewd pid \d+ unix:\/tmp\/viewservice-socket$/m);
-      await shell.printed('stdout', /^server pid \d+ unix:\/tmp\/pbserver-1$/m);
-      await shell.printed('stdout', /^server pid \d+ unix:\/tmp\/pbserver-2$/m);
-      shell.write(testTheSystem);
+      shell.write(relocated(startTheSystem));
+      await shell.printed('stdout', /^viewd pid \d+ unix:\/.+\/viewservice-socket$/m);
+      await shell.printed('stdout', /^server pid \d+ unix:\/.+\/pbserver-1$/m);
+      await shell.printed('stdout', /^server pid \d+ unix:\/.+\/pbserver-2$/m);
+      shell.write(relocated(testTheSystem));
       await shell.printed('stdout', /^value1$/m);
       expect(shell.stderr).not.to.match(/^synod: /m);
     } finally {
       shell.killGroup('SIGKILL');
       await shell.exited;
+      await directory.remove();
     }
   });
 

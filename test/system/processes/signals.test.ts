@@ -31,14 +31,13 @@ describe('the process of a replica', () => {
     expect(shown('args', members.daemons[0]!)).to.match(/^etcd --name m0 .* --listen-peer-urls=\S+:\d+$/);
   });
 
-  for (const signal of ['SIGUSR1', 'SIGUSR2', 'SIGALRM', 'SIGHUP'] as const)
-    it(`ignores ${signal} under nohup`, async () => {
-      const replica = await serve(['nohup']);
-      replica.kill(signal);
-      await replica.stop('SIGTERM');
-      expect(replica.exit).to.equal(0);
-      expect(replica.stderr).not.to.match(/debugger|inspector/i);
-    });
+  it('ignores SIGUSR1, SIGUSR2, SIGALRM and SIGHUP under nohup', async () => {
+    const replica = await serve(['nohup']);
+    for (const signal of ['SIGUSR1', 'SIGUSR2', 'SIGALRM', 'SIGHUP'] as const) replica.kill(signal);
+    await replica.stop('SIGTERM');
+    expect(replica.exit).to.equal(0);
+    expect(replica.stderr).not.to.match(/debugger|inspector/i);
+  });
 
   it('leaves signals to the flags of Node.js that ask for them, and ends with its terminal', async () => {
     const replica = await serve([], { NODE_OPTIONS: '--inspect-port=0 --report-on-signal' });

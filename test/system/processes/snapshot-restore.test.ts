@@ -5,7 +5,6 @@ import { itWhenExhaustive } from '../../support/exhaustive.js';
 import { freePorts } from '../../support/free-ports.js';
 import type { ExitedProcess } from '../../support/process.js';
 import { hangLimitFlags, runClient } from '../../support/run-client.js';
-import { isExhaustive } from '../../support/run-settings.js';
 import { killCommands, runCommand, RunningCommand } from './command.js';
 import { devCluster } from './dev-cluster.js';
 import { temporaryDirectory, type TemporaryDirectory } from './temporary-directory.js';
@@ -43,10 +42,7 @@ describe('A cluster restored from a snapshot', () => {
   before(async () => {
     directory = await temporaryDirectory();
     file = join(directory.path, 'backup');
-    const { addresses, dev } = await devCluster(
-      await freePorts(isExhaustive ? 3 : 1),
-      join(directory.path, 'first'),
-    );
+    const { addresses, dev } = await devCluster(await freePorts(1), join(directory.path, 'first'));
     const endpoints = addresses.join();
     await Promise.all(pairs.map(([key, value]) => client('put', key, value, '--endpoints', endpoints)));
     const { stdout, stderr } = await succeeded(

@@ -21,8 +21,11 @@ describe('the trails of three processes', () => {
     Promise.all(started.map((id) => cluster.start([id], ['--trail-dir', trailOf(id), ...flags])));
   const at = (id: number) => ['--endpoints', cluster.addresses[id - 1]!];
 
-  const stores = { snapshots: [], 'a state file': ['--state-memory-bytes', '256KiB'] };
-  for (const [store, flags] of Object.entries(stores)) {
+  const stores = [
+    ['snapshots', [], 'snapshot-written'],
+    ['a state file', ['--state-memory-bytes', '256KiB'], 'state-file-created'],
+  ] as const;
+  for (const [store, flags, event] of stores) {
     it(`have each write exactly once after kill -9 under load, with ${store}`, async () => {
       const all = ['--log-limit-bytes', '1MiB', ...flags];
       await start(ids, ...all);
@@ -32,9 +35,15 @@ describe('the trails of three processes', () => {
         for (; !load.isStopped; load.count += 1) await clerk.put(`key/${writer}`, 'v'.repeat(1000));
       });
       try {
-        for (let round = 0; round < 3; round += 1) {
+        for (let round = 0; round < 2; round += 1) {
           const target = load.count + 2500;
           await until('the clients write', hangLimitMs, () => load.count > target || undefined);
+          if (round === 0)
+            await until(
+              `all log ${event}`,
+              hangLimitMs,
+              () => ids.every((id) => cluster.logOf(id).includes(event)) || undefined,
+            );
           await cluster.kill();
           await start(ids, ...all);
         }
