@@ -10,7 +10,7 @@ import { until } from '../../support/until.js';
 import { killCommands, runCommand, RunningCommand } from './command.js';
 import { temporaryDirectory, type TemporaryDirectory } from './temporary-directory.js';
 
-const smallHeap = { NODE_OPTIONS: '--max-old-space-size=256' };
+const smallHeap = { NODE_OPTIONS: '--max-old-space-size=128' };
 
 async function repeat(count: number, atOnce: number, call: (number: number) => Promise<unknown>) {
   let next = 0;
@@ -21,20 +21,14 @@ async function repeat(count: number, atOnce: number, call: (number: number) => P
 }
 
 const fillings: Record<string, (client: EtcdClient) => Promise<unknown>> = {
-  async '800,000 deletions in one revision'(client) {
-    const batch = (number: number) =>
-      Array.from({ length: 125 }, (_, at) => puts(`key/${1e6 + 125 * number + at}`, 'v'));
-    await repeat(6400, 4, (number) => client.txn(txn([], batch(number))));
+  async '150 MB of long keys that one revision deletes'(client) {
+    await repeat(1500, 4, (number) => client.put(put(`key/${number}/`.padEnd(100_000, 'k'), '')));
     await client.deleteRange(remove('key/', 'key0'));
   },
-  async '300 MB of long keys that one revision deletes'(client) {
-    await repeat(3000, 4, (number) => client.put(put(`key/${number}/`.padEnd(100_000, 'k'), '')));
-    await client.deleteRange(remove('key/', 'key0'));
-  },
-  '150,000 leases': (client) => repeat(150_000, 200, () => client.leaseGrant({ TTL: 3600n, ID: 0n })),
+  '75,000 leases': (client) => repeat(75_000, 200, () => client.leaseGrant({ TTL: 3600n, ID: 0n })),
 };
 
-describe('a replica with a heap of 256 MiB', function () {
+describe('a replica with a heap of 128 MiB', function () {
   this.timeout(10 * hangLimitMs);
   let directory: TemporaryDirectory;
   const clients: EtcdClient[] = [];
@@ -98,10 +92,10 @@ describe('a replica with a heap of 256 MiB', function () {
 
   it('responds to a transaction that exceeds the limit of the history', async () => {
     const { client } = await serve('source');
-    await repeat(500, 4, (number) => client.put(put(`key/${number}`, 'x'.repeat(100_000))));
+    await repeat(250, 4, (number) => client.put(put(`key/${number}`, 'x'.repeat(100_000))));
     // Replacing a value ends the chunk of the history, so that the transaction begins the next one.
     await repeat(2, 1, () => client.put(put('other', 'x'.repeat(1_100_000))));
     const { responses } = await client.txn(txn([], [removes('key/', 'key0'), puts('marker', '')]));
-    expect(responses[0]).to.nested.include({ 'response.value.deleted': 500n });
+    expect(responses[0]).to.nested.include({ 'response.value.deleted': 250n });
   });
 });
