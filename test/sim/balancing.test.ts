@@ -25,6 +25,16 @@ describe('the balancer', () => {
     expect(movedOfLeast).to.be.within(0.9, 1.1);
   });
 
+  it('spreads a skewed load within 10 % of the mean, and then rests', async () => {
+    const cluster = await threeGroups(1);
+    const random = seededRandom(1);
+    const draw = (): number => Math.floor(900 * random.between(0, 1) ** 2);
+    await cluster.untilCalm(60, () => request(cluster, draw));
+    const owners = Array.from({ length: 20_000 }, () => cluster.ownerOf(keyAt(draw())));
+    const loads = cluster.groups.map((group) => owners.filter((owner) => owner === group).length);
+    expect(deviationOf(loads)).to.be.at.most(0.1);
+  });
+
   it('ignores small loads and bursts', async () => {
     const [cluster, random] = [await threeGroups(1000), seededRandom(1)];
     const { version } = cluster.map;

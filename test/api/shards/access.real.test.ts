@@ -68,6 +68,7 @@ describe('access to a cluster with shards', () => {
       groups.isLost = (_, to) => to === 3;
       await root(AuthService.userRevokeRole, { name: 'shop', role: 'shop' });
       expect(await readAt(second)).to.match(/^PERMISSION_DENIED/);
+      await until('group 3 misses a frame', hangLimitMs, () => groups.brokenStreams > 0 || undefined);
       groups.isLost = () => false;
       await until(
         'group 3 has the change',

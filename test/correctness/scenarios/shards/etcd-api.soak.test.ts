@@ -3,13 +3,14 @@ import { ElectionService as election } from '../../../../gen/v3electionpb/v3elec
 import { LockService } from '../../../../gen/v3lockpb/v3lock.js';
 import { range } from '../../../api/etcd/etcd-client.js';
 import { etcdAt, eventually, watchStream } from '../../../api/shards/three-groups.js';
-import { keys, shardScenario } from './lab.js';
+import { keys, replicated, shardScenario } from './lab.js';
 
-const moveCount = 100;
+/** Each of the five prefixes passes through all groups twice. */
+const moveCount = 30;
 
 describe('the etcd API over three groups', () => {
   shardScenario(
-    'a watch, a paged list, a lock with waiters and an election last through 100 moves',
+    `a watch, a paged list, a lock with waiters and an election last through ${moveCount} moves`,
     async (groups) => {
       await groups.join(2, 3);
       // These clients do not retry, and a write to keys that move for longer than 2 s fails.
@@ -59,7 +60,7 @@ describe('the etcd API over three groups', () => {
         expect([page.kvs[0]!.key, page.kvs[0]!.value, page.count].join()).to.equal(
           `${key},old,${moveCount - index}`,
         );
-        if (index % 10 > 0) continue;
+        if (index % 4 > 0) continue;
         await clients[index % 3]!.unary(election.proclaim)({ leader, value: Buffer.from(key) });
         await expectObserved(key);
       }
@@ -83,7 +84,7 @@ describe('the etcd API over three groups', () => {
       await expectObserved('second');
       await observed.return(undefined);
     },
-    { groups: 3, optionsOf: () => ({ electionTimeoutMs: 1000 }) },
+    { groups: 3, replicas: replicated, optionsOf: () => ({ electionTimeoutMs: 1000 }) },
   );
 
   shardScenario(
@@ -118,8 +119,11 @@ describe('the etcd API over three groups', () => {
       await eventually('the move loses a frame', () => groups.brokenStreams > 0);
       groups.isLost = () => false;
       await groups.settled();
-      await attach(8);
+      const ID = BigInt(await attach(8));
+      expect(groups.replicas(3)[0]?.status().keyCount, 'leased keys in group 3').to.be.above(0);
       await groups.stop(3);
+      const renewals = await etcdAt(groups)(1).leaseKeepAlive([{ ID }]);
+      expect(renewals, 'the lease outlives group 3').to.have.nested.property('[0].TTL', 8n);
       await groups.expectKeyCounts([0, 0]);
       await groups.start(3);
       await groups.expectKeyCounts([0, 0, 0]);

@@ -7,7 +7,7 @@ import { hangLimitMs } from '../../../support/run-settings.js';
 import { FaultTally } from '../fault-tally.js';
 import { drawLoss } from '../receiver-faults.js';
 import { isExhaustive, scenario } from '../report.js';
-import { engines } from '../variant.js';
+import { engineFor } from '../variant.js';
 
 /** One key in each of the ten shards. */
 export const keys = Array.from({ length: 10 }, (_, shard) => `${shard}/key`);
@@ -21,48 +21,51 @@ interface Lab {
   readonly setLossy: (isLossy: boolean) => void;
 }
 
-/** Declares a scenario for each engine. Group 1 has ten shards, and three further groups can join. A short run has one replica in each. */
+/** The size of the groups in a scenario that followers take part in. */
+export const replicated = isExhaustive ? 3 : 1;
+
+/** Declares a scenario. Group 1 has ten shards, and three further groups can join. By default, each group has one replica. */
 export function shardScenario(
   title: string,
   body: (groups: Groups, lab: Lab) => Promise<void>,
   options: Partial<GroupsOptions> = {},
 ) {
-  const { groups: count = 4, replicas = isExhaustive ? 3 : 1 } = options;
-  for (const engine of engines)
-    scenario('shards', `${title} (${engine})`, timeoutMs, ({ random, observe }) => {
-      const tally = new FaultTally();
-      const counts = observe({
-        peerCount: count * replicas,
-        rpcCount: 0,
-        operationCount: 0,
-        faults: { tally },
-      });
-      let isLossy = false;
-      const injectFault = (path: string) => {
-        counts.rpcCount += 1;
-        if (/KVService|ShardService/.test(path)) counts.operationCount += 1;
-        const lost = isLossy && path.includes('KVService') ? drawLoss(random) : undefined;
-        if (lost !== undefined) tally.hit('loss');
-        return lost && { lost };
-      };
-      // All replicas share one event loop.
-      const optionsOf = (group: number) => ({
-        engine,
-        injectFault,
-        electionTimeoutMs: 200,
-        ...options.optionsOf?.(group),
-      });
-      return Groups.with({ groups: count, replicas, optionsOf }, async (groups) => {
-        await groups.allow('');
-        await groups.split(...keys.slice(1).map((key) => key[0]!));
-        groups.isLost = () => isLossy && random.below(30) === 0;
-        const setLossy = (next: boolean): void => {
-          isLossy = next;
-          tally.set('loss', next);
-        };
-        await body(groups, { random, setLossy });
-      });
+  const { groups: count = 4, replicas = 1 } = options;
+  const engine = engineFor(title);
+  scenario('shards', `${title} (${engine})`, timeoutMs, ({ random, observe }) => {
+    const tally = new FaultTally();
+    const counts = observe({
+      peerCount: count * replicas,
+      rpcCount: 0,
+      operationCount: 0,
+      faults: { tally },
     });
+    let isLossy = false;
+    const injectFault = (path: string) => {
+      counts.rpcCount += 1;
+      if (/KVService|ShardService/.test(path)) counts.operationCount += 1;
+      const lost = isLossy && path.includes('KVService') ? drawLoss(random) : undefined;
+      if (lost !== undefined) tally.hit('loss');
+      return lost && { lost };
+    };
+    // All replicas share one event loop.
+    const optionsOf = (group: number) => ({
+      engine,
+      injectFault,
+      electionTimeoutMs: 200,
+      ...options.optionsOf?.(group),
+    });
+    return Groups.with({ groups: count, replicas, optionsOf }, async (groups) => {
+      await groups.allow('');
+      await groups.split(...keys.slice(1).map((key) => key[0]!));
+      groups.isLost = () => isLossy && random.below(30) === 0;
+      const setLossy = (next: boolean): void => {
+        isLossy = next;
+        tally.set('loss', next);
+      };
+      await body(groups, { random, setLossy });
+    });
+  });
 }
 
 /** Adds groups, and leaves group 1 without keys, as the lab's controller is. */

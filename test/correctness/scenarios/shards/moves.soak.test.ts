@@ -90,8 +90,10 @@ describe('moves', () => {
         async (groups) => {
           const clerk = await prepared(groups);
           const disturb = async (group: number, step: string) => {
+            const brokenBefore = groups.brokenStreams;
             groups.isLost = (from, to) => from === group || to === group;
             if (fault === 'stopped') await groups.stop(group);
+            else await eventually(`a frame is lost after ${step}`, () => groups.brokenStreams > brokenBefore);
             // A frozen range must outlast its limit.
             await sleep(/freeze|last/.test(step) ? 1300 : 100);
             groups.isLost = () => false;
@@ -114,7 +116,6 @@ describe('moves', () => {
             100,
           );
           await groups.expectKeyCounts([0, 0, 2]);
-          if (fault === 'cut off') expect(groups.brokenStreams).to.be.above(0);
         },
         threeGroups,
       );

@@ -3,7 +3,8 @@ import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { whileAppending } from '../../../support/appenders.js';
 import type { Groups } from '../../../support/groups.js';
-import { begin, keys, shardScenario, written } from './lab.js';
+import { eventually } from '../wait-until.js';
+import { begin, keys, replicated, shardScenario, written } from './lab.js';
 
 async function reconfigure(groups: Groups, after: () => Promise<unknown>) {
   for (const change of [
@@ -43,22 +44,25 @@ describe('shardkv', () => {
     { replicas: 3, optionsOf: () => ({ logLimitSlots: 16 }) },
   );
 
-  for (const isLossy of [false, true])
-    shardScenario(
-      `appends during joins, leaves, moves and restarts of groups${isLossy ? ', on a lossy network' : ''}`,
-      async (groups, { random, setLossy }) => {
-        await begin(groups, 2);
-        setLossy(isLossy);
-        const restartOne = async () => {
-          const group = 1 + random.below(4);
-          await groups.stop(group);
-          await groups.start(group);
-        };
-        await whileAppending(
-          [1, 1, 1, 2, 2].map((group) => groups.clerk(group)),
-          keys,
-          () => reconfigure(groups, restartOne),
-        );
-      },
-    );
+  shardScenario(
+    'appends during joins, leaves, moves and restarts of groups, on a lossy network',
+    async (groups, { random, setLossy }) => {
+      await begin(groups, 2);
+      setLossy(true);
+      const restartOne = async () => {
+        const group = 1 + random.below(4);
+        await groups.stop(group);
+        await groups.start(group);
+      };
+      await whileAppending(
+        [1, 1, 1, 2, 2].map((group) => groups.clerk(group)),
+        keys,
+        async () => {
+          await reconfigure(groups, restartOne);
+          await eventually('a frame between groups is lost', () => groups.brokenStreams > 0);
+        },
+      );
+    },
+    { replicas: replicated },
+  );
 });

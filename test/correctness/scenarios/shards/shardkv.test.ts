@@ -3,7 +3,7 @@ import { KVServiceService } from '../../../../gen/synod/kv/v1/kv.js';
 import { ClerkError } from '../../../../src/index.js';
 import { EtcdClient, failure } from '../../../api/etcd/etcd-client.js';
 import { rejection } from '../../../support/rejection.js';
-import { begin, keys, ownersIn, shardScenario, written } from './lab.js';
+import { begin, keys, ownersIn, replicated, shardScenario, written } from './lab.js';
 
 describe('shardkv', () => {
   shardScenario(
@@ -34,7 +34,7 @@ describe('shardkv', () => {
       await groups.stop(1);
       await check(keys, groups.clerk(2));
     },
-    { groups: 3 },
+    { groups: 3, replicas: replicated },
   );
 
   shardScenario(
@@ -50,6 +50,6 @@ describe('shardkv', () => {
       await groups.stop(2);
       await check();
     },
-    { groups: 3 },
+    { groups: 3, replicas: replicated },
   );
 });

@@ -7,7 +7,7 @@ import type { Disk } from '../../../../src/storage/disk.js';
 import { shards } from '../../../support/groups.js';
 import { hangLimitMs } from '../../../support/run-settings.js';
 import { until } from '../../../support/until.js';
-import { begin, expectEven, ownersIn, shardScenario } from './lab.js';
+import { begin, expectEven, ownersIn, replicated, shardScenario } from './lab.js';
 
 describe('shardmaster', () => {
   shardScenario(
@@ -44,6 +44,7 @@ describe('shardmaster', () => {
           });
         }
     },
+    { replicas: replicated },
   );
 
   shardScenario(
@@ -64,7 +65,7 @@ describe('shardmaster', () => {
       await groups.leave(...all.slice(3));
       expectEven(await groups.settled(), [2, 3, 4]);
     },
-    { groups: 13, replicas: 1 },
+    { groups: 13 },
   );
 
   shardScenario(
@@ -107,17 +108,20 @@ describe('shardmaster', () => {
           (error: unknown) => error,
         );
         let stopped: Promise<void> | undefined;
+        let heldWrites = 0;
         beforeEnrolment = () => {
+          heldWrites += 1;
           if (stops) stopped ??= groups.stop(2);
           return failure;
         };
         const error = await failure;
         beforeEnrolment = undefined;
         await stopped;
+        expect(heldWrites, 'held writes of the enrolment').to.be.above(0);
         expect(error, String(error)).to.include({ code: 'UNAVAILABLE' });
         await groups.start(2);
         expect(await groups.join(2)).to.deep.equal([2]);
       },
-      { groups: 2, replicas: 1, optionsOf: (group) => (group === 2 ? { wrapDisk } : {}) },
+      { groups: 2, optionsOf: (group) => (group === 2 ? { wrapDisk } : {}) },
     );
 });
