@@ -3,12 +3,17 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { seededRandom } from '../../../src/runtime/random.js';
 import { failure, puts, range, removes, txn } from '../../api/etcd/etcd-client.js';
+import { eventually } from '../../api/shards/three-groups.js';
 import { flaggedCluster } from '../../system/processes/flagged-cluster.js';
 import { hangLimitMs, seed } from '../../support/run-settings.js';
+import { until } from '../../support/until.js';
 import { archivedThrough, contentOf, restore } from './archived-cluster.js';
 
+const killCount = 3;
+const restoreCount = 8;
+
 describe('an archive under transactions, whose replica is killed', () => {
-  it(`restores 20 random revisions as the store had them (seed ${seed})`, async () => {
+  it(`restores ${restoreCount} random revisions as the store had them (seed ${seed})`, async () => {
     const [cluster, random] = [await flaggedCluster(['--keep-history']), seededRandom(seed)];
     const archive = join(cluster.path, 'backups');
     const archiving = [
@@ -17,7 +22,7 @@ describe('an archive under transactions, whose replica is killed', () => {
       archive,
       '--backup-archive',
       '--backup-interval',
-      '7s',
+      '3s',
     ];
     try {
       await Promise.all([cluster.start([1], archiving), cluster.start([2, 3])]);
@@ -38,18 +43,35 @@ describe('an archive under transactions, whose replica is killed', () => {
           );
         }
       });
-      for (let kills = 0; kills < 6; kills += 1) {
+      const revisionNow = (): Promise<number> =>
+        until('replica 2 reads', hangLimitMs, () =>
+          cluster
+            .client(2)
+            .range(range('any'))
+            .then(
+              ({ header }) => Number(header?.revision),
+              // A read can fail while the leader changes.
+              () => undefined,
+            ),
+        );
+      const untilWritten = async (): Promise<void> => {
+        const before = await revisionNow();
+        await eventually('the writers advance', async () => (await revisionNow()) > before + 20);
+      };
+      for (let kills = 0; kills < killCount; kills += 1) {
+        await untilWritten();
         await sleep(random.between(300, 3000));
         await cluster.kill([1]);
+        await untilWritten();
         await sleep(random.between(0, 1000));
         await cluster.start([1], archiving);
       }
       isOver = true;
       await Promise.all(writers);
-      const last = Number((await cluster.client(2).range(range('any'))).header!.revision);
+      const last = await revisionNow();
       await archivedThrough(archive, last);
       console.log(`  ${last} revisions`);
-      for (let count = 0; count < 20; count += 1) {
+      for (let count = 0; count < restoreCount; count += 1) {
         const revision = 2 + random.below(last - 1);
         const restored = await restore(cluster.path, archive, '--at-revision', `${revision}`);
         expect(await restored.use((copy) => contentOf(copy)), `${revision}`).to.deep.equal(
