@@ -1,8 +1,11 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { mutants } from './all-mutants.js';
+import { Journal } from './journal.js';
 import type { Mutant } from './mutant.js';
+import { detectorOf, search, taskFor, type Detector } from './search.js';
 import { runTrial, type Trial } from './trial.js';
 
 /** Runs all mutants: `make mutants`, or `node build/test/correctness/mutants/run.js --help`. */
@@ -14,11 +17,12 @@ const help = `Simulates Synod with one injected bug (a mutant) at a time, and re
   --limit N        maximum number of seeds for each mutant (default 300)
   --jobs N         number of parallel processes (default 2)
   --json           print one JSON object a line
-  --record         store the seeds that caught the mutants, for later runs to try first
+  --record         store the seeds and the test cases that caught the mutants, for later runs to try first
   --list           list the mutants instead of running them
   --help           show this help
 
-The exit code is 1 if a mutant survives.
+The exit code is 1 if a mutant survives, or causes only hangs and timeouts.
+A further run on the same build continues from the results in build/mutants.
 `;
 
 /** Prefix of the controls, which run the unmodified code. */
@@ -28,8 +32,9 @@ const unchanged = 'none';
 const controlSeeds = 20;
 
 const seedsFile = new URL('../../../../test/correctness/mutants/seeds.json', import.meta.url);
-/** The seed that has last caught each mutant. */
-const knownSeeds = JSON.parse(readFileSync(seedsFile, 'utf8')) as Record<string, number | undefined>;
+const recorded: Record<string, Detector> = JSON.parse(readFileSync(seedsFile, 'utf8'));
+/** What has last caught each mutant. */
+const detectors = new Map(Object.entries(recorded));
 
 const atLeastOne = (option: string, text: string): number => {
   const value = Number(text);
@@ -71,13 +76,15 @@ function controls(): Mutant[] {
   }));
 }
 
-function formatResult({ name, engine }: Mutant, trial: Trial): string {
-  const { caught, check, seeds, seconds, unexecuted } = trial;
+function formatResult({ name, engine, detectedBy }: Mutant, trial: Trial): string {
+  const { verdict, check, message, seed, seeds, testCase, seconds, unexecuted } = trial;
   const time = `(${seconds.toFixed(1)} s)`;
-  if (caught)
-    return `caught      ${name}  after ${seeds} ${seeds === 1 ? 'seed' : 'seeds'} ${time}: ${check}`;
+  if (verdict === 'caught')
+    return `caught      ${name}  by ${detectedBy ?? `seed ${seed}`} ${time}: ${check}`;
+  if (verdict === 'timed out')
+    return `NOT CAUGHT  ${name}  only a timeout in ${testCase || `seed ${seed}`} ${time}: ${message}`;
   const where = unexecuted.length === 0 ? '' : `; never executed: ${unexecuted.join('; ')}`;
-  return `NOT CAUGHT  ${name}  in ${seeds} seeds of ${engine} ${time}${where}`;
+  return `NOT CAUGHT  ${name}  in ${detectedBy ?? `${seeds} seeds of ${engine}`} ${time}${where}`;
 }
 
 interface Settings {
@@ -85,57 +92,55 @@ interface Settings {
   readonly jobs: number;
   readonly json: boolean;
   readonly record: boolean;
+  readonly journal: Journal;
 }
 
 /** Many mutants are caught by the same run. */
 const unchangedTrials = new Map<string, Promise<Trial>>();
 
-/** @throws Error if the unmodified code fails this seed as well, which makes the result meaningless */
-async function checkUnchanged(mutant: Mutant, seed: number): Promise<void> {
-  const task = { mutant: { ...mutant, name: unchanged, rule: '', edits: [] }, firstSeed: seed, seedLimit: 1 };
-  const running = unchangedTrials.get(JSON.stringify(task)) ?? runTrial(task);
-  unchangedTrials.set(JSON.stringify(task), running);
-  const trial = await running;
-  if (trial.caught)
+/** @throws Error if the unmodified code fails this seed or case as well, which makes the result meaningless */
+async function checkUnchanged(mutant: Mutant, detector: Detector): Promise<void> {
+  const clean = { ...mutant, name: unchanged, rule: '', edits: [] };
+  const fields = Object.entries(clean).toSorted(([one], [other]) => one.localeCompare(other));
+  const key = JSON.stringify([detector, fields]);
+  const trial = await unchangedTrials.getOrInsertComputed(key, () => runTrial(taskFor(clean, detector)));
+  if (trial.verdict !== 'survived')
     throw new Error(
-      `${mutant.name}: the unmodified code fails seed ${seed} as well, by ${trial.check}: ${trial.message}`,
+      `${mutant.name}: the unmodified code fails ${JSON.stringify(detector)} as well, by ${trial.check}: ${trial.message}`,
     );
 }
 
-/** Tries the known seed, and then all seeds from 1. Returns the last trial and its last seed. */
-async function search(mutant: Mutant, seedLimit: number): Promise<{ trial: Trial; seed: number }> {
-  const known = knownSeeds[mutant.name] ?? 1;
-  if (known > 1 || (seedLimit > 1 && mutant.edits.length > 0)) {
-    const trial = await runTrial({ mutant, firstSeed: known, seedLimit: 1 });
-    if (trial.caught) return { trial, seed: known };
-  }
-  const trial = await runTrial({ mutant, firstSeed: 1, seedLimit });
-  return { trial, seed: trial.seeds };
+function recordDetectors(): void {
+  const entries = mutants.map(({ name }) => [name, detectors.get(name) ?? 1] as const);
+  const unusual = entries.filter(([, detector]) => detector !== 1);
+  writeFileSync(seedsFile, `${JSON.stringify(Object.fromEntries(unusual), null, 2)}\n`);
 }
 
-function recordSeeds(): void {
-  const entries = mutants
-    .map(({ name }) => [name, knownSeeds[name] ?? 1] as const)
-    .filter(([, seed]) => seed > 1);
-  writeFileSync(seedsFile, `${JSON.stringify(Object.fromEntries(entries), null, 2)}\n`);
+async function judge(mutant: Mutant, seedLimit: number): Promise<Trial> {
+  if (mutant.edits.length === 0) return await runTrial({ mutant, firstSeed: 1, seedLimit });
+  const trial = await search(mutant, detectors.get(mutant.name), seedLimit, runTrial);
+  if (trial.verdict === 'caught') await checkUnchanged(mutant, detectorOf(mutant, trial));
+  return trial;
 }
 
 /** Runs one mutant and prints the result. Returns whether the result is as expected. */
-async function runMutant(mutant: Mutant, { limit, json, record }: Settings): Promise<boolean> {
+async function runMutant(mutant: Mutant, { limit, json, record, journal }: Settings): Promise<boolean> {
   const { name, rule, engine } = mutant;
   const isControl = mutant.edits.length === 0;
-  const seedLimit = mutant.detectedBy === undefined ? Math.min(limit, isControl ? controlSeeds : limit) : 1;
+  const seedLimit = isControl ? Math.min(limit, controlSeeds) : limit;
+  const key = isControl ? `${name} ${seedLimit}` : name;
   try {
-    const { trial, seed } = await search(mutant, seedLimit);
-    if (trial.caught && !isControl) {
-      await checkUnchanged(mutant, seed);
-      knownSeeds[name] = seed;
-      if (record) recordSeeds();
+    const trial = journal.get(key) ?? (await judge(mutant, seedLimit));
+    const isExpected = trial.verdict === (isControl ? 'survived' : 'caught');
+    if (isExpected) journal.add(key, trial);
+    if (isExpected && record && !isControl) {
+      detectors.set(name, detectorOf(mutant, trial));
+      recordDetectors();
     }
     if (json) console.log(JSON.stringify({ name, rule, engine, ...trial }));
-    else if (isControl && !trial.caught) console.log(`passed      ${name}  ${trial.seeds} seeds`);
+    else if (isControl && isExpected) console.log(`passed      ${name}  ${trial.seeds} seeds`);
     else console.log(formatResult(mutant, trial));
-    return trial.caught !== isControl;
+    return isExpected;
   } catch (error) {
     console.error(`NOT RUN     ${String(error)}`);
     return false;
@@ -187,6 +192,7 @@ if (values.help) {
     jobs,
     json: values.json,
     record: values.record,
+    journal: new Journal(fileURLToPath(new URL('../../../', import.meta.url))),
   });
   process.exitCode = isGood ? 0 : 1;
 }

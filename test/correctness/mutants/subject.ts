@@ -16,28 +16,47 @@ const report = (message: Report): void => void process.send?.(message);
 const describeError = (error: unknown): string =>
   error instanceof Error ? (error.stack ?? error.message) : String(error);
 
+const reportFailure = (check: string, message: string, isTimeout = false): void =>
+  report({ kind: 'failed', failure: { check, message, isTimeout } });
+
+/** Ends the process once the report is sent, because a failed test can leave servers and timers behind. */
+const finish = (message: Report): void => void process.send?.(message, () => process.exit());
+
 /** A failure outside the simulation. */
 process.on('uncaughtException', (error) => {
-  report({ kind: 'crashed', message: describeError(error) });
-  if (process.connected) process.disconnect?.();
+  reportFailure('no unhandled errors', describeError(error));
+  // While mocha listens too, it ends the case, and its hooks clean up.
+  if (process.listenerCount('uncaughtException') === 1) finish({ kind: 'ended', unexecuted: [] });
 });
 
-/** Returns the first failure of a test file. */
-async function runTestFile(name: string) {
-  const mocha = new Mocha({ bail: true, timeout: 0, reporter: Mocha.reporters.Base });
+/** Whether mocha has given up on a case, or a test with real clocks has waited in vain. */
+function isTimeout(file: string, error: unknown): boolean {
+  if (error instanceof Error && 'code' in error && error.code === 'ERR_MOCHA_TIMEOUT') return true;
+  return file.endsWith('.real') && /not within \d+ ms|deadline.exceeded|timed out/i.test(String(error));
+}
+
+/** Runs a test file until its first failure, and returns whether there was one. */
+async function runTestFile(name: string, { onlyCase = '', skippedCases = [] }: Task): Promise<boolean> {
+  const skipped = skippedCases.map((title) => `(?!${RegExp.escape(title)})`).join('');
+  const grep = new RegExp(`^${skipped}${RegExp.escape(onlyCase)}`);
+  const mocha = new Mocha({ bail: true, grep, timeout: 0, reporter: Mocha.reporters.Base });
   // Mocha would load the file with `require`, which bypasses the substitutions.
   mocha.suite.emit('pre-require', globalThis, name, mocha);
+  // Without it, the property tests would draw a new seed in each run.
+  await import('../../setup.js');
   await import(`../../${name}.test.js`);
-  return await new Promise<{ check: string; message: string } | undefined>((resolve) => {
+  const onBegun = (part: Mocha.Suite | Mocha.Test) => report({ kind: 'case begun', title: part.fullTitle() });
+  return await new Promise((resolve) => {
     mocha
-      .run(() => resolve(undefined))
-      .on('fail', (test, error) => resolve({ check: test.fullTitle(), message: String(error) }));
+      .run((failures) => resolve(failures > 0))
+      .on('suite', onBegun)
+      .on('test', onBegun)
+      .on('fail', (test, error) => reportFailure(test.fullTitle(), String(error), isTimeout(name, error)));
   });
 }
 
-async function runSeed(mutant: Mutant, seed: number) {
-  const { engine, replicas, hasImpostor, changesMembers = false, scenario, detectedBy } = mutant;
-  if (detectedBy !== undefined) return await runTestFile(detectedBy);
+async function simulateSeed(mutant: Mutant, seed: number) {
+  const { engine, replicas, hasImpostor, changesMembers = false, scenario } = mutant;
   if (scenario !== undefined && engine !== 'primary-backup') {
     const { memberScenarios } = await import('../../sim/member-scenarios.js');
     const { groupScenarios } = await import('../../sim/group-scenarios.js');
@@ -67,7 +86,17 @@ async function runSeed(mutant: Mutant, seed: number) {
   );
 }
 
-async function runSeeds({ mutant, firstSeed, seedLimit }: Task): Promise<void> {
+/** Reports the failure of a seed, and returns whether there was one. */
+async function runSeed(task: Task, seed: number): Promise<boolean> {
+  const { mutant } = task;
+  if (mutant.detectedBy !== undefined) return await runTestFile(mutant.detectedBy, task);
+  const failure = await simulateSeed(mutant, seed);
+  if (failure !== undefined) reportFailure(failure.check, failure.message);
+  return failure !== undefined;
+}
+
+async function runSeeds(task: Task): Promise<void> {
+  const { mutant, firstSeed, seedLimit } = task;
   const coverage = new Coverage(root);
   const edits = allEditsOf(mutant);
   // Coverage is slow, and only explains why a search has failed.
@@ -75,22 +104,18 @@ async function runSeeds({ mutant, firstSeed, seedLimit }: Task): Promise<void> {
   if (unexecuted.length > 0) await coverage.start();
   if (edits.length > 0) substitute(root, edits);
   for (let seed = firstSeed; seed < firstSeed + seedLimit; seed += 1) {
-    report({ kind: 'begun', seed });
-    const failure = await runSeed(mutant, seed);
+    report({ kind: 'seed begun' });
+    const hasFailed = await runSeed(task, seed);
     if (unexecuted.length > 0) {
       const now = await coverage.unexecuted(edits);
       unexecuted = unexecuted.filter((edit) => now.includes(edit));
       if (unexecuted.length === 0) await coverage.stop();
     }
-    if (failure === undefined) continue;
-    report({ kind: 'failed', seed, check: failure.check, message: failure.message });
-    break;
+    if (hasFailed) break;
   }
-  report({ kind: 'ended', unexecuted: unexecuted.map(({ file, find }) => `${file}: ${find}`) });
+  finish({ kind: 'ended', unexecuted: unexecuted.map(({ file, find }) => `${file}: ${find}`) });
 }
 
 process.once('message', (task: Task) => {
-  runSeeds(task)
-    .catch((error: unknown) => report({ kind: 'broken', message: describeError(error) }))
-    .finally(() => process.connected && process.disconnect?.());
+  runSeeds(task).catch((error: unknown) => finish({ kind: 'broken', message: describeError(error) }));
 });

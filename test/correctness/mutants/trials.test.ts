@@ -38,16 +38,51 @@ describe('mutants in a simulation', () => {
 
   it('are caught', async () => {
     const mutant = named('own-value-chosen');
-    const { caught, check, seeds, unexecuted } = await runTrial({ mutant, firstSeed: 1, seedLimit: 20 });
-    expect(caught, check).to.equal(true);
+    const { verdict, check, seeds, unexecuted } = await runTrial({ mutant, firstSeed: 1, seedLimit: 20 });
+    expect(verdict, check).to.equal('caught');
     expect(seeds).to.be.within(1, 20);
     expect(unexecuted).to.deep.equal([]);
   });
 
   it('do not affect the unmodified code', async () => {
     const mutant = { ...named('own-value-chosen'), edits: [] };
-    const { caught, message, seeds } = await runTrial({ mutant, firstSeed: 1, seedLimit: 2 });
-    expect(caught, message).to.equal(false);
+    const { verdict, message, seeds } = await runTrial({ mutant, firstSeed: 1, seedLimit: 2 });
+    expect(verdict, message).to.equal('survived');
     expect(seeds).to.equal(2);
+  });
+});
+
+describe('mutants in a test file', () => {
+  const mutant = named('long-input-hashed-differently');
+  const task = { mutant, firstSeed: 1, seedLimit: 1 };
+  /** A task whose mutant runs a statement whenever it hashes a long input. */
+  const running = (statement: string) => ({
+    ...task,
+    mutant: {
+      ...mutant,
+      edits: mutant.edits.map((edit) => ({ ...edit, replace: `(() => { ${statement} })()` })),
+    },
+  });
+
+  it('name the case that catches them, which can run alone or be skipped', async () => {
+    const failing = running('throw new Error()');
+    const { verdict, testCase } = await runTrial(failing);
+    const next = await runTrial({ ...failing, skippedCases: [testCase] });
+    const alone = await runTrial({ ...failing, onlyCase: next.testCase });
+    expect([verdict, next.verdict, alone.verdict]).to.deep.equal(['caught', 'caught', 'caught']);
+    expect(alone.testCase).to.equal(next.testCase).and.not.to.equal(testCase);
+  });
+
+  it('are not caught by a timeout of mocha', async () => {
+    const trial = await runTrial(running("throw Object.assign(new Error(), { code: 'ERR_MOCHA_TIMEOUT' })"));
+    expect(trial.verdict).to.equal('timed out');
+  });
+
+  it('are not caught by a hang', async () => {
+    const trial = await runTrial(
+      running('Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0)'),
+      2000,
+    );
+    expect(trial.verdict).to.equal('timed out');
   });
 });
