@@ -1,3 +1,4 @@
+import { includesMajority, latestEpoch } from '../../../src/replicated-log/membership.js';
 import type { Seat, World } from './world.js';
 
 /** A wait that the rules cannot end. The operator acts only if it has a true cause, and a seat names it. */
@@ -16,14 +17,26 @@ export function operate(world: World, hasDamaged: boolean): boolean {
   return true;
 }
 
+/** Whether the directories of `holders` are too few for the cluster of a seat, by the newest voters that any replica knows. */
+function lacksMajority(world: World, { clusterId }: Seat, holders: readonly Seat[]): boolean {
+  const isMember = (seat: Seat): boolean => seat.clusterId === clusterId;
+  const known = world.seats.filter(isMember).flatMap(({ replica }) => replica?.membership ?? []);
+  const newest = known.toSorted((one, other) => latestEpoch(one).number - latestEpoch(other).number).at(-1);
+  const present = new Set(holders.filter(isMember).flatMap(({ directory }) => directory?.replica ?? []));
+  return newest?.epochs.some((epoch) => !includesMajority(epoch, present)) ?? false;
+}
+
 function remediesOf(world: World, hasDamaged: boolean): Remedy[] {
   const { seats, inUse, ledger } = world;
   const says = (text: string) => inUse.some(({ running }) => running?.complaint.includes(text));
-  // A seat that has registered just before the loss runs a learner, and reports it in its status.
-  const lacksMajority =
+  // A seat that has registered just before the loss runs a learner, and reports the outage only in its status.
+  const reportsOutage =
     says('#lost-majority') ||
     inUse.every(({ replica }) => replica?.status().trouble.includes('no contact with a majority'));
   const isLost = ({ clusterId }: Seat) => clusterId !== undefined && world.lostClusters.has(clusterId);
+  const isBeyondRepair = (seat: Seat) => isLost(seat) && lacksMajority(world, seat, seats);
+  const reachable = seats.filter((seat) => inUse.includes(seat) || seat.running !== undefined);
+  const needsStoppedVoters = (seat: Seat) => lacksMajority(world, seat, reachable);
   const isRefused = (seat: Seat) => isLost(seat) && seat.refusal !== '';
   const histories = new Set(inUse.flatMap(({ archive }) => [...archive.keys()]));
   const isEmpty = inUse.every(({ clusterId }) => clusterId === undefined);
@@ -47,7 +60,7 @@ function remediesOf(world: World, hasDamaged: boolean): Remedy[] {
     },
     {
       name: 'gives up a cluster without a majority',
-      isDue: inUse.some(isLost) && lacksMajority,
+      isDue: inUse.some(isBeyondRepair) && reportsOutage,
       apply: () => {
         const hasWrites = inUse.some((seat) => isLost(seat) && seat.clusterId === ledger.clusterId);
         if (hasWrites) ledger.onLost(inUse.map(({ archive }) => archive));
@@ -57,7 +70,7 @@ function remediesOf(world: World, hasDamaged: boolean): Remedy[] {
     },
     {
       name: 'starts the voters that have stopped before their removal',
-      isDue: hasDamaged && seats.some(isMissed) && lacksMajority,
+      isDue: hasDamaged && seats.some(isMissed) && inUse.some(needsStoppedVoters) && reportsOutage,
       apply: () => (world.roster = seats.length),
     },
     {
