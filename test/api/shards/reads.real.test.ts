@@ -103,8 +103,10 @@ describe('reads over several groups', () => {
       const late = watchStream(groups, at(2));
       await late.create('t/', 't0', { startRevision: revision });
       live.call.resume();
+      const last = (await client.put(put('t/last', ''))).header!.revision;
+      written.push(last);
       for (const stream of [live, late]) {
-        const events = await stream.events(written.length);
+        const events = await stream.eventsThrough(last);
         expect(events.map(({ kv }) => kv!.modRevision)).to.deep.equal(
           written.sort((one, other) => Number(one - other)),
         );

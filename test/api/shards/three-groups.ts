@@ -55,6 +55,11 @@ export function watchStream(groups: Groups, client: EtcdClient) {
       await waitFor((created += 1), (response) => (response.created ? response : []));
     },
     events: (count: number) => waitFor(count, ({ events }) => events),
+    /** Unlike a wait for a count, this ends although an earlier event is missing. */
+    async eventsThrough(revision: bigint) {
+      await waitFor(1, ({ events }) => events.filter(({ kv }) => kv?.modRevision === revision));
+      return responses.flatMap(({ events }) => events);
+    },
     progress(count: number) {
       call.write({ requestUnion: { $case: 'progressRequest', value: {} } });
       return waitFor(count, (response) => (response.created || response.events.length > 0 ? [] : response));
