@@ -185,3 +185,8 @@ export class OpenLoopClients {
     });
   }
 }
+
+/** Gives each link a round trip of 40 ms. */
+export function spreadOut({ simulation, machines }: SimulatedCluster): void {
+  for (const { host } of machines) simulation.network.setDistance(host, 10);
+}

@@ -6,8 +6,6 @@ import { statusToWire } from '../../../src/server/inspect.js';
 import { reachableStatus } from '../../../src/status/report.js';
 import { summarize, type Summary } from '../../../src/status/summary.js';
 import { put } from '../../api/etcd/etcd-client.js';
-import { seedsOfRun } from '../../support/exhaustive.js';
-import { isExhaustive } from '../../support/run-settings.js';
 import type { SimulatedCluster } from '../../support/simulated-cluster.js';
 import {
   cpuQuota,
@@ -21,6 +19,7 @@ import {
   type Ailment,
 } from './ailments.js';
 import { contextOf, etcdApiOf } from './etcd-api.js';
+import { voterCases } from './voter-cases.js';
 
 /** The status must have noticed an ailment after this time. */
 const noticeMs = 8000;
@@ -108,43 +107,47 @@ async function survives(cluster: SimulatedCluster, victims: readonly number[]): 
   return hasSucceeded;
 }
 
-for (const seed of seedsOfRun(1, 10))
-  for (const engine of ['omnipaxos', 'paxos'] as const)
-    for (const voters of isExhaustive ? [3, 5] : [3])
-      describe(`The failures that ${voters} voters of ${engine} tolerate (seed ${seed})`, () => {
-        const spare = (voters - 1) / 2;
-        for (const condition of conditions)
-          for (const isWriterKilled of [true, false])
-            it(`are those of the status if one ${condition.name}, and the ${isWriterKilled ? 'writer dies' : 'writer stays'}`, async () => {
-              const { cluster, writer, sick, stopLoad } = await clusterIn(condition, engine, voters, seed);
-              const summaries: Summary[] = [];
-              const stopAsking = repeat(cluster, 100, () => summaries.push(summaryOf(cluster)));
-              await cluster.pass(3000);
-              stopAsking();
-              stopLoad();
+const itWithVoters = voterCases();
 
-              const claimed = Math.max(...summaries.map(({ mayFail }) => mayFail));
-              const bystanders = othersThan(cluster, sick).filter((id) => id !== writer);
-              const victims = (isWriterKilled ? [writer, ...bystanders] : bystanders).slice(0, claimed);
-              expect(await survives(cluster, victims), `a put after ${claimed} kills`).to.equal(true);
-              expect(claimed, 'tolerated failures').to.equal(condition.keepsUp ? spare : spare - 1);
-              if (condition.keepsUp) return;
-              for (const { severity, detail } of summaries) {
-                expect(severity, detail).to.equal('warning');
-                expect(detail).not.to.include('No action');
-                expect(detail).to.include(`eplica ${sick}`);
-              }
-            });
+for (const engine of ['omnipaxos', 'paxos'] as const)
+  describe(`The failures that the voters of ${engine} tolerate`, () => {
+    for (const condition of conditions)
+      for (const isWriterKilled of [true, false])
+        itWithVoters(
+          `are those of the status if one ${condition.name}, and the ${isWriterKilled ? 'writer dies' : 'writer stays'}`,
+          async (voters, seed) => {
+            const spare = (voters - 1) / 2;
+            const { cluster, writer, sick, stopLoad } = await clusterIn(condition, engine, voters, seed);
+            const summaries: Summary[] = [];
+            const stopAsking = repeat(cluster, 100, () => summaries.push(summaryOf(cluster)));
+            await cluster.pass(3000);
+            stopAsking();
+            stopLoad();
 
-        it('include a member again once it has caught up', async () => {
-          const cluster = await healthyCluster(voters, seed, undefined, engine);
-          const [sick = 0] = othersThan(cluster, cluster.proposer);
-          const cure = cluster.simulation.network.loseLargePackets(cluster.machine(sick).host, 1450);
-          send(cluster, cluster.proposer, largeValueBytes);
-          await cluster.pass(noticeMs);
-          expect(summaryOf(cluster).mayFail).to.be.below(spare);
-          cure();
-          await cluster.pass(noticeMs);
-          expect(summaryOf(cluster)).to.include({ state: 'healthy', mayFail: spare });
-        });
-      });
+            const claimed = Math.max(...summaries.map(({ mayFail }) => mayFail));
+            const bystanders = othersThan(cluster, sick).filter((id) => id !== writer);
+            const victims = (isWriterKilled ? [writer, ...bystanders] : bystanders).slice(0, claimed);
+            expect(await survives(cluster, victims), `a put after ${claimed} kills`).to.equal(true);
+            expect(claimed, 'tolerated failures').to.equal(condition.keepsUp ? spare : spare - 1);
+            if (condition.keepsUp) return;
+            for (const { severity, detail } of summaries) {
+              expect(severity, detail).to.equal('warning');
+              expect(detail).not.to.include('No action');
+              expect(detail).to.include(`eplica ${sick}`);
+            }
+          },
+        );
+
+    itWithVoters('include a member again once it has caught up', async (voters, seed) => {
+      const spare = (voters - 1) / 2;
+      const cluster = await healthyCluster(voters, seed, undefined, engine);
+      const [sick = 0] = othersThan(cluster, cluster.proposer);
+      const cure = cluster.simulation.network.loseLargePackets(cluster.machine(sick).host, 1450);
+      send(cluster, cluster.proposer, largeValueBytes);
+      await cluster.pass(noticeMs);
+      expect(summaryOf(cluster).mayFail).to.be.below(spare);
+      cure();
+      await cluster.pass(noticeMs);
+      expect(summaryOf(cluster)).to.include({ state: 'healthy', mayFail: spare });
+    });
+  });
