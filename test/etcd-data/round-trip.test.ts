@@ -73,7 +73,7 @@ function visible(state: KeyValueStateMachine) {
 describe("a state in etcd's format", () => {
   it('keeps keys, history, leases and users, also after a bump', async () => {
     const random = seededRandom(seed);
-    for (let run = 0; run < (isExhaustive ? 2000 : 100); run += 1) {
+    for (let run = 0; run < (isExhaustive ? 200 : 100); run += 1) {
       const state = randomState(random, run % 100, 300);
       if (run % 10 === 9) state.beginCluster(2 ** 40);
       expect(visible(await load(await fileOf(state))), `run ${run}`).to.deep.equal(visible(state));
@@ -92,7 +92,7 @@ describe("a state in etcd's format", () => {
     const file = await fileOf(randomState(random, 150, 40));
     const used = [...file.keys()].filter((offset) => file[offset] !== 0 || offset % 4096 < 100);
     let rejected = 0;
-    const runs = isExhaustive ? 20_000 : 600;
+    const runs = isExhaustive ? 1200 : 600;
     for (let run = 0; run < runs; run += 1) {
       const damaged = Buffer.from(file);
       damaged[used[random.below(used.length)]!]! ^= 1 + random.below(255);

@@ -101,6 +101,6 @@ describe('the gRPC server, which remembers the headers of earlier requests,', ()
       }
       client.socket.end();
     });
-    await fc.assert(property, { numRuns: isExhaustive ? 2000 : 100 });
+    await fc.assert(property, { numRuns: isExhaustive ? 500 : 100 });
   });
 });

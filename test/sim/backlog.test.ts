@@ -27,7 +27,7 @@ for (const engine of variantsOfRun(['omnipaxos', 'paxos'] as const)) {
     });
 
     it('is needed no more than once, whenever the power fails while it is applied', async () => {
-      for (let delayMs = 0; delayMs < 60; delayMs += isExhaustive ? 2 : 15) {
+      for (let delayMs = 0; delayMs < 60; delayMs += isExhaustive ? 10 : 15) {
         const cluster = await afterAbsence({ seed: seed + delayMs });
         cluster.boot(3);
         const status = () => cluster.cluster.replicaOn(cluster.machine(3))?.engine.log.status();

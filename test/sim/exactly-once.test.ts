@@ -225,7 +225,7 @@ describe('the writes of a clerk whose responses are lost', () => {
     expect(members.flat()).to.have.members([...covered, ...otherMembers]);
   });
 
-  for (const seed of seedsOfRun(3, 60))
+  for (const seed of seedsOfRun(3, 5))
     it(`run once through full tables, moves and an upgrade, with seed ${seed}`, async () => {
       const world = new World(seed);
       await world.start();

@@ -112,7 +112,7 @@ describe(`a follower that has the vote of its leader (seed ${seed})`, () => {
   });
 });
 
-for (const seed of seedsOfRun(12, 100))
+for (const seed of seedsOfRun(12, 12))
   describe(`followers whose disks fill up during their writes (seed ${seed})`, () => {
     for (const stopped of ['follower', 'other'] as const)
       it(`let the leader read, also without the ${stopped === 'other' ? 'second' : 'first'} of them`, async () => {

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { simulate } from '../../src/sim/simulate.js';
-import { variantsOfRun } from '../support/exhaustive.js';
+import { seedsOfRun } from '../support/exhaustive.js';
 
 /** Seeds that once failed, with the cause. Changes to the plan turn them into other runs, which must pass too. */
 const found = [
@@ -46,7 +46,10 @@ const foundWithGroups = [
 ] as const;
 
 describe('seeds that failed once', () => {
-  for (const [engine, seed, what, groups] of variantsOfRun([...found, ...foundWithGroups], 8)) {
+  // Most have become ordinary seeds by now, so each run takes an eighth of them. SYNOD_SEEDS=8 takes all.
+  const all = [...found, ...foundWithGroups];
+  const chosen = all.filter((_, index) => seedsOfRun(1, 1).some((seed) => (seed + index) % 8 === 0));
+  for (const [engine, seed, what, groups] of chosen) {
     it(`pass: ${engine} ${seed}, ${what}`, async () => {
       const { verdict } = await simulate({ engine, seed, hasTrace: false, ...(groups && { groups }) });
       expect(verdict).to.deep.equal({ kind: 'passed' });

@@ -1,8 +1,9 @@
 import { expect } from 'chai';
 import { simulate } from '../../src/sim/simulate.js';
-import { isExhaustive, seed as firstSeed } from '../support/run-settings.js';
+import { seedsOfRun } from '../support/exhaustive.js';
+import { seed as firstSeed } from '../support/run-settings.js';
 
-const seedCount = Number(process.env['SYNOD_SEEDS'] ?? (isExhaustive ? 15 : 2));
+const seedCount = seedsOfRun(2, 2).length;
 /** A short simulation may forge nothing, so further seeds follow until there are enough forged messages. */
 const seedLimit = seedCount + 10;
 

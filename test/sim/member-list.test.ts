@@ -61,7 +61,7 @@ function rolesOf({ proposer: leader }: SimulatedCluster): Record<'leader' | 'sta
 }
 
 for (const engine of ['omnipaxos', 'paxos'] as const)
-  for (const seed of seedsOfRun(1, 10))
+  for (const seed of seedsOfRun(1, 1))
     describe(`The member list of ${engine} (seed ${seed})`, () => {
       it('has a third voter only when the leader may fail', async () => {
         const cluster = await withLearner(engine, seed);

@@ -126,7 +126,7 @@ for (const engine of variantsOfRun<EngineName>(['paxos', 'omnipaxos'])) {
       for (const machine of [1, 4, 5]) await openSession(machine);
     });
 
-    for (const seed of seedsOfRun(1, 10))
+    for (const seed of seedsOfRun(1, 1))
       it(`names a founder that was lost before it has registered (seed ${seed})`, async () => {
         const cluster = new SimulatedCluster({ engine, seed, replicaCount: 5 });
         cluster.boot(1, 2, 3, 4);

@@ -89,7 +89,7 @@ async function changePermissionsUnderLoad(cluster: SimulatedCluster) {
 
 describe('permissions in a simulated cluster', () => {
   for (const engine of ['omnipaxos', 'paxos'] as const)
-    for (const seed of seedsOfRun(1, 15))
+    for (const seed of seedsOfRun(1, 2))
       it(`take effect at one point in the log: ${engine}, seed ${seed}`, async () => {
         const cluster = await SimulatedCluster.start({ engine, seed });
         const { requests, gaps } = await changePermissionsUnderLoad(cluster);

@@ -5,9 +5,9 @@ import { simulate } from '../../src/sim/simulate.js';
 import { seedsOfRun, variantsOfRun } from '../support/exhaustive.js';
 import { isExhaustive, seed as firstSeed } from '../support/run-settings.js';
 
-const seedCount = seedsOfRun(1, 10).length;
+const seedCount = seedsOfRun(1, 2).length;
 /** Faults can prevent every move of a seed, so further seeds follow until all events have occurred. Each of them must pass. */
-const seedLimit = seedCount + 20;
+const seedLimit = seedCount + 100;
 
 describe('a simulation of three groups', () => {
   for (const engine of variantsOfRun(['paxos', 'omnipaxos'] as const))

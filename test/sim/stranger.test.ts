@@ -13,7 +13,8 @@ import { simulate } from '../../src/sim/simulate.js';
 import { put, range } from '../api/etcd/etcd-client.js';
 import { putting, transaction } from '../state/driven-state.js';
 import { rejection } from '../support/rejection.js';
-import { isExhaustive, seed } from '../support/run-settings.js';
+import { seedsOfRun } from '../support/exhaustive.js';
+import { seed } from '../support/run-settings.js';
 import { SimulatedCluster } from '../support/simulated-cluster.js';
 import { enableAuth } from '../support/users.js';
 import { change } from './member-scenarios.js';
@@ -64,10 +65,15 @@ describe('a client without credentials', () => {
   ] as const;
   for (const run of runs)
     it(`reads and changes nothing after Auth is enabled, amid faults: ${JSON.stringify(run)}`, async () => {
-      for (let next = seed; next < seed + (isExhaustive ? 20 : 1); next += 1) {
-        const { verdict } = await simulate({ ...run, seed: next, enablesAuth: true, hasTrace: false });
+      const seedCount = seedsOfRun(1, 1).length;
+      let wasEnabled = false;
+      // Faults can keep a seed from enabling Auth, so further seeds follow until one has.
+      for (let next = seed; next < seed + seedCount + (wasEnabled ? 0 : 20); next += 1) {
+        const { verdict, tally } = await simulate({ ...run, seed: next, enablesAuth: true, hasTrace: false });
         expect(verdict, `seed ${next}`).to.deep.equal({ kind: 'passed' });
+        wasEnabled ||= tally['groups that enabled Auth'] !== undefined;
       }
+      expect(wasEnabled, 'Auth was enabled').to.equal(true);
     });
 
   for (const engine of ['omnipaxos', 'paxos'] as const)

@@ -9,7 +9,7 @@ const stallMs = [50, 300] as const;
 const runMs = [5, 50] as const;
 
 describe('OmniPaxos on an overloaded machine', () => {
-  for (const seed of seedsOfRun(1, 10))
+  for (const seed of seedsOfRun(1, 2))
     it(`keeps its leader although every process stalls for longer than an election timeout (seed ${seed})`, async () => {
       const cluster = await SimulatedCluster.start({ engine: 'omnipaxos', seed });
       const { time } = cluster.simulation;

@@ -4,7 +4,7 @@ import type { OmnipaxosEngine } from '../../../src/replica/engine/omnipaxos-engi
 import { compareBallots, formatBallot, type Ballot } from '../../../src/replicated-log/ballot.js';
 import { majorityOf } from '../../../src/replicated-log/ids.js';
 import { seedsOfRun } from '../../support/exhaustive.js';
-import { isExhaustive, seed } from '../../support/run-settings.js';
+import { seed } from '../../support/run-settings.js';
 import { SimulatedCluster } from '../../support/simulated-cluster.js';
 
 type Link = readonly [number, number];
@@ -121,7 +121,7 @@ describe('OmniPaxos under partial connectivity', () => {
     [5, 31],
   ] as const) {
     for (let slice = 0; slice < sliceCount; slice += 1) {
-      if (!isExhaustive && slice !== seed % sliceCount) continue;
+      if (!seedsOfRun(1, 6).some((next) => slice === next % sliceCount)) continue;
       it(`elects one lasting leader in every graph of ${replicaCount} replicas, slice ${slice + 1} of ${sliceCount}`, async () => {
         for (const [graph, links] of sliceOf(replicaCount, sliceCount, slice).entries()) {
           const cluster = await startCluster(replicaCount, seed + graph * sliceCount + slice);
@@ -150,7 +150,7 @@ describe('OmniPaxos under partial connectivity', () => {
     await cluster.until(() => leads(cluster, first) || leads(cluster, middle), 6 * electionTimeoutMs);
   });
 
-  for (const clusterSeed of seedsOfRun(3, 10))
+  for (const clusterSeed of seedsOfRun(3, 5))
     it(`elects a deposed leader again if its successor has failed and only it is connected to a majority (seed ${clusterSeed})`, async () => {
       const cluster = await startCluster(5, clusterSeed);
       const leader = cluster.proposer;

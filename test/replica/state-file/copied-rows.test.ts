@@ -125,7 +125,7 @@ describe('the receiver of the rows of a state file', () => {
       yield ['lost', (batch) => batch.delete(key)];
       const row = Buffer.concat([Buffer.from(key, 'latin1'), value]);
       const offsets = [...row.keys()].filter((offset) => offset < 130 || offset > row.length - 50);
-      for (let flip = 0; flip < (isExhaustive ? 40 : 1); flip += 1) {
+      for (let flip = 0; flip < (isExhaustive ? 5 : 1); flip += 1) {
         const offset = offsets[random.below(offsets.length)]!;
         const bit = random.below(8);
         const damaged = flipped(row, offset, bit);

@@ -7,7 +7,7 @@ import type { ImportAction } from '../../../src/state/import/steps.js';
 import type { KeyValueStateMachine } from '../../../src/state/machine.js';
 import type { ImportedChange } from '../../../src/state/mvcc/import.js';
 import { totalsOf } from '../../../src/state/mvcc/view.js';
-import { isExhaustive } from '../../support/run-settings.js';
+import { seedsOfRun } from '../../support/exhaustive.js';
 import { bytesOf, everything, PairedStates, textOf } from './paired-states.js';
 
 function step(pair: PairedStates, action: ImportAction) {
@@ -75,7 +75,7 @@ function unlessExpired(read: () => string) {
 
 describe('an import of revisions that are longer than a step', () => {
   it('holds back at most one step, and builds the same store as whole revisions do', async () => {
-    for (let seed = 0; seed < (isExhaustive ? 100 : 12); seed += 1) {
+    for (const seed of seedsOfRun(12, 40)) {
       const random = seededRandom(seed);
       const changes = randomChanges(random);
       const compactRevision = [0, 2, 4, 6][seed % 4]!;

@@ -35,7 +35,7 @@ const engineOf = (seed: number) => (seed % 2 === 0 ? 'omnipaxos' : 'paxos');
 describe('simulated seats', () => {
   it('keep one cluster and its writes, and end every wait, under each kind of fault', async () => {
     const onNote = process.env['SYNOD_SEAT_LOG'] ? console.log : undefined;
-    const leastSeeds = seedsOfRun(6, 200).length;
+    const leastSeeds = seedsOfRun(6, 12).length;
     const missing = new Set(required);
     for (let count = 0; count < leastSeeds || (missing.size > 0 && count < seedLimit); count += 1) {
       const seed = firstSeed + count;

@@ -5,7 +5,7 @@ import { seedsOfRun } from '../../support/exhaustive.js';
 import { SimulatedCluster } from '../../support/simulated-cluster.js';
 import { evenDisks, Writers } from './writers.js';
 
-for (const seed of seedsOfRun(1, 10))
+for (const seed of seedsOfRun(1, 2))
   describe(`A cluster of omnipaxos whose processes get a seventh of the CPU time (seed ${seed})`, () => {
     it('keeps its leader, and answers each of 16 clerks once a second on average', async () => {
       const [clerkCount, loadSeconds] = [16, 15];

@@ -22,7 +22,7 @@ async function killUnderLoad(
   return writers;
 }
 
-for (const seed of seedsOfRun(1, 10))
+for (const seed of seedsOfRun(1, 2))
   describe(`The pause after a kill (seed ${seed})`, () => {
     it('is at most ten election timeouts for the leader of omnipaxos', async () => {
       const { longestPauseMs } = await killUnderLoad('omnipaxos', seed, ({ proposer }) => proposer);

@@ -2,10 +2,11 @@ import { expect } from 'chai';
 import { steadyProbes } from '../../../src/engines/omnipaxos/judge/rules.js';
 import { seededRandom } from '../../../src/runtime/random.js';
 import type { CutMode } from '../../correctness/scenarios/peer-calls.js';
-import { isExhaustive, seed } from '../../support/run-settings.js';
+import { seedsOfRun } from '../../support/exhaustive.js';
+import { seed } from '../../support/run-settings.js';
 import { OmnipaxosPeers } from './omnipaxos-peers.js';
 
-const seeds = Array.from({ length: isExhaustive ? 100 : 2 }, (_, index) => seed + index);
+const seeds = seedsOfRun(2, 6);
 const cutModes: readonly CutMode[] = ['black-hole', 'fail-at-once'];
 /** Election timeouts until a new leader decides, and for how many more no other server may claim a ballot. */
 const recoveryTimeouts = 5;

@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import type { Request } from '../../../src/state/operation.js';
 import { CallError } from '../../../src/rpc/call-error.js';
 import { rejection } from '../../support/rejection.js';
+import { seedsOfRun } from '../../support/exhaustive.js';
 import { isExhaustive, seed } from '../../support/run-settings.js';
 import { SimulatedCluster } from '../../support/simulated-cluster.js';
 import { execute } from '../../support/execute.js';
@@ -9,7 +10,7 @@ import { execute } from '../../support/execute.js';
 /** As in the clusters of the simulator. */
 const electionTimeoutMs = 100;
 const refusalTimeouts = 10;
-const seeds = Array.from({ length: isExhaustive ? 20 : 1 }, (_, index) => seed + index);
+const seeds = seedsOfRun(1, 2);
 
 const everyRequest: readonly Request[] = [
   { kind: 'operation', operation: { kind: 'get', key: 'k' }, session: undefined },

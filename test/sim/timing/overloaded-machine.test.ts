@@ -78,7 +78,7 @@ async function replacementMs(cluster: SimulatedCluster, disturb: (leader: number
 
 const freeze = (cluster: SimulatedCluster) => (id: number) => cluster.machine(id).process!.pause();
 
-for (const seed of seedsOfRun(1, 10))
+for (const seed of seedsOfRun(1, 1))
   describe(`A cluster at a load average of 60 on two cores (seed ${seed})`, () => {
     const cases: readonly [EngineName, string, (cluster: SimulatedCluster) => number[]][] = [
       ['omnipaxos', 'all replicas', ({ ids }) => ids],

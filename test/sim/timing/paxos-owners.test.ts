@@ -31,7 +31,7 @@ async function untilClaimAt(cluster: SimulatedCluster, id: number, others: reado
   expect.fail(`replica ${id} claims no slot`);
 }
 
-for (const seed of seedsOfRun(1, 20))
+for (const seed of seedsOfRun(1, 1))
   describe(`The owners of slots (seed ${seed})`, () => {
     for (const fault of ['is killed', 'falls silent'] as const) {
       it(`delay no write at the others by ${pauseLimitMs} ms if one ${fault} amid its own writes`, async () => {

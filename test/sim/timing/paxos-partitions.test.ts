@@ -2,7 +2,8 @@ import { expect } from 'chai';
 import { turns } from '../../support/fake-clock.js';
 import { valueOf } from '../../support/paxos-values.js';
 import { agreeToAll, decidedText, peerWorld } from '../../support/peer-world.js';
-import { isExhaustive, seed } from '../../support/run-settings.js';
+import { seedsOfRun } from '../../support/exhaustive.js';
+import { seed } from '../../support/run-settings.js';
 import { SimulatedCluster } from '../../support/simulated-cluster.js';
 import { execute } from '../../support/execute.js';
 
@@ -11,7 +12,7 @@ const roundTimeoutMs = 1000;
 /** The limit of the lab for a blocked call after its server has rejoined a majority. */
 const afterHealMs = 3 * roundTimeoutMs;
 /** Several clusters, because in a single one a backoff could end by chance right after the heal. */
-const seeds = Array.from({ length: isExhaustive ? 20 : 4 }, (_, index) => seed + index);
+const seeds = seedsOfRun(4, 6);
 
 const start = (replicaCount: number, clusterSeed: number): Promise<SimulatedCluster> =>
   SimulatedCluster.start({

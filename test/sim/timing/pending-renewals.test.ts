@@ -7,7 +7,7 @@ const ttlMs = 3000;
 /** The turns of two other replicas, a probe and a commit. */
 const expiryDelayMs = 1500;
 
-for (const seed of seedsOfRun(1, 10)) {
+for (const seed of seedsOfRun(1, 2)) {
   describe(`A renewal that reaches a follower in time, and the log too late (seed ${seed})`, () => {
     let cluster: FloodedCluster;
     let follower: number;

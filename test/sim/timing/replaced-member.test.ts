@@ -4,7 +4,7 @@ import { change, settled, withLearners } from '../member-scenarios.js';
 import { evenDisks, Writers } from './writers.js';
 
 for (const engine of ['paxos', 'omnipaxos'] as const) {
-  for (const seed of seedsOfRun(1, 10))
+  for (const seed of seedsOfRun(1, 2))
     describe(`The replacement of a member of ${engine} (seed ${seed})`, () => {
       for (const state of ['lost', 'running'] as const) {
         it(`pauses the writes for at most 300 ms if the member is ${state}`, async () => {

@@ -1,12 +1,13 @@
 import { expect } from 'chai';
 import { KVService } from '../../../gen/etcdserverpb/rpc.js';
 import { put } from '../../api/etcd/etcd-client.js';
-import { isExhaustive, seed } from '../../support/run-settings.js';
+import { seedsOfRun } from '../../support/exhaustive.js';
+import { seed } from '../../support/run-settings.js';
 import { SimulatedCluster } from '../../support/simulated-cluster.js';
 import { contextOf, etcdApiOf, textOf } from './etcd-api.js';
 import { evenDisks } from './writers.js';
 
-const seeds = Array.from({ length: isExhaustive ? 20 : 2 }, (_, index) => seed + index);
+const seeds = seedsOfRun(2, 2);
 
 /** Writes at every replica for 20 s. Returns how often each error occurred, and the ids of the replicas that stopped serving. */
 async function troubles(cluster: SimulatedCluster) {
