@@ -1,7 +1,22 @@
 import { createHash } from 'node:crypto';
 import { appendFileSync, globSync, mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { z } from 'zod';
 import type { Trial } from './trial.js';
+
+const lineSchema = z.tuple([
+  z.string(),
+  z.object({
+    verdict: z.enum(['caught', 'timed out', 'survived']),
+    check: z.string(),
+    message: z.string(),
+    seed: z.number(),
+    testCase: z.string(),
+    seeds: z.number(),
+    seconds: z.number(),
+    unexecuted: z.array(z.string()),
+  }),
+]);
 
 /** Changes with the compiled product, tests and mutants. */
 function fingerprintOf(build: string): string {
@@ -23,7 +38,7 @@ export class Journal {
     const lines = readFileSync(this.#file, { encoding: 'utf8', flag: 'a+' }).split('\n');
     for (const line of lines) {
       try {
-        const [key, trial]: [string, Trial] = JSON.parse(line);
+        const [key, trial] = lineSchema.parse(JSON.parse(line));
         this.#trials.set(key, trial);
       } catch {
         // An interruption can tear a line. Its mutant runs again.

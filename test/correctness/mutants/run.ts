@@ -2,6 +2,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
+import { z } from 'zod';
 import { mutants } from './all-mutants.js';
 import { Journal } from './journal.js';
 import type { Mutant } from './mutant.js';
@@ -32,7 +33,8 @@ const unchanged = 'none';
 const controlSeeds = 20;
 
 const seedsFile = new URL('../../../../test/correctness/mutants/seeds.json', import.meta.url);
-const recorded: Record<string, Detector> = JSON.parse(readFileSync(seedsFile, 'utf8'));
+const seedsSchema = z.record(z.string(), z.union([z.number(), z.string()]));
+const recorded = seedsSchema.parse(JSON.parse(readFileSync(seedsFile, 'utf8')));
 /** What has last caught each mutant. */
 const detectors = new Map(Object.entries(recorded));
 
