@@ -37,8 +37,7 @@ describe('Leases of 5 s with links of 8 MB/s', () => {
     // A batch of `paxos` can lose several slots in a row to the large values of other replicas.
     const competes = engine === 'paxos' && name.includes('all replicas');
 
-    it(`last only if they are renewed, beside ${name} (${engine}, seed ${seed})`, async function () {
-      this.timeout(120_000);
+    it(`last only if they are renewed, beside ${name} (${engine}, seed ${seed})`, async () => {
       const cluster = await FloodedCluster.of(engine, seed, linkBytesPerSecond);
       const [follower = 0] = cluster.followers;
       await cluster.grant(renewed, ttlMs / 1000);
