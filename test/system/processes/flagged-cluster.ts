@@ -9,10 +9,15 @@ import { temporaryDirectory } from './temporary-directory.js';
 
 export const ids = [1, 2, 3];
 
-/** Three processes of `synod serve` with the given flags, and an etcd client for each. */
-export async function flaggedCluster(flags: readonly string[], environment: Record<string, string> = {}) {
+/** Processes of `synod serve` with the given flags, and an etcd client for each. */
+export async function flaggedCluster(
+  flags: readonly string[],
+  environment: Record<string, string> = {},
+  replicaCount = ids.length,
+) {
+  const members = ids.slice(0, replicaCount);
   const directory = await temporaryDirectory();
-  const addresses = (await freePorts(3)).map((port) => `127.0.0.1:${port}`);
+  const addresses = (await freePorts(replicaCount)).map((port) => `127.0.0.1:${port}`);
   const peers = addresses.map((address, index) => `${index + 1}=${peerAddressOf(address)}`).join(',');
   const running = new Map<number, { command: RunningCommand; client: EtcdClient }>();
   const client = (id: number) => running.get(id)!.client;
@@ -47,10 +52,10 @@ export async function flaggedCluster(flags: readonly string[], environment: Reco
     launch,
     untilServing,
     logOf: (id: number) => running.get(id)!.command.stderr,
-    async start(started = ids, ownFlags = flags) {
+    async start(started = members, ownFlags = flags) {
       await Promise.all(started.map((id) => launch(id, ownFlags).then(() => untilServing(id))));
     },
-    async kill(killed = ids) {
+    async kill(killed = members) {
       for (const id of killed) running.get(id)!.command.kill('SIGKILL');
       for (const id of killed) {
         client(id).close();

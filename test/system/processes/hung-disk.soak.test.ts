@@ -6,11 +6,13 @@ import { TestProcess } from '../../support/process.js';
 import { hangLimitMs } from '../../support/run-settings.js';
 import { until } from '../../support/until.js';
 import { runCommand } from './command.js';
+import { engineOfRun, otherEngine } from './engines.js';
 import { flaggedCluster, ids, type FlaggedCluster } from './flagged-cluster.js';
 import { HangFiles } from './hang-files.js';
 import { temporaryDirectory } from './temporary-directory.js';
 
 const value = 'v'.repeat(500_000);
+const memoryLimitBytes = 512 * 2 ** 20;
 
 describe('replicas whose writes and syncs block', function () {
   this.timeout(3 * hangLimitMs);
@@ -28,6 +30,11 @@ describe('replicas whose writes and syncs block', function () {
   async function metric(id: number, name: string): Promise<number> {
     const text = await (await page(id, '/metrics')).text();
     return Number(new RegExp(`^${name} (.*)`, 'm').exec(text)?.[1]);
+  }
+
+  async function anonymousBytes(id: number): Promise<number> {
+    const memory = await readFile(`/proc/${cluster.pidOf(id)}/status`, 'utf8');
+    return 1024 * Number(/RssAnon:\s*(\d+)/.exec(memory)?.[1]);
   }
 
   async function start(flags: readonly string[]): Promise<void> {
@@ -62,42 +69,44 @@ describe('replicas whose writes and syncs block', function () {
   });
   after(() => directory.remove());
 
-  for (const engine of ['omnipaxos', 'paxos'])
-    for (const files of ['', 'state-'])
-      it(`${engine} stays in its memory while the files ${files}* hang, reports it, recovers, and exits`, async () => {
-        await start(['--engine', engine]);
-        await write(1, 80);
-        for (const id of ids) await logged(id, 'state-file-created');
-        const leads = await Promise.all(ids.map((id) => metric(id, 'etcd_server_is_leader')));
-        const hung = Math.max(1, leads.indexOf(1) + 1);
-        const healthy = (hung % 3) + 1;
-        const prefix = `${cluster.path}/${hung}/${files}`;
+  // The log and the state file are written by different threads. sim/timing/hung-disks combines each file with each engine.
+  // The first case writes more than the memory of the replica could hold.
+  for (const [engine, files, writeCount] of [
+    [engineOfRun, '', 1200],
+    [otherEngine, 'state-', 160],
+  ] as const)
+    it(`${engine} reports that the files ${files}* hang, recovers, and exits`, async () => {
+      await start(['--engine', engine]);
+      await write(1, 80);
+      for (const id of ids) await logged(id, 'state-file-created');
+      const leads = await Promise.all(ids.map((id) => metric(id, 'etcd_server_is_leader')));
+      const hung = Math.max(1, leads.indexOf(1) + 1);
+      const healthy = (hung % 3) + 1;
+      const prefix = `${cluster.path}/${hung}/${files}`;
 
-        await hang(prefix);
-        await write(healthy, 1200);
-        const memory = await readFile(`/proc/${cluster.pidOf(hung)}/status`, 'utf8');
-        const mebibytes = Number(/RssAnon:\s*(\d+)/.exec(memory)?.[1]) / 1024;
-        console.log(`      anonymous memory: ${mebibytes.toFixed(0)} MiB`);
-        expect(mebibytes).to.be.below(512);
-        await logged(hung, 'disk-hangs');
-        const readiness = await page(hung, '/readyz');
-        expect(readiness.status).to.equal(503);
-        expect(await readiness.text()).to.include('the disk hangs');
-        expect(await metric(hung, 'synod_disk_hanging')).to.equal(1);
-        expect(await status())
-          .to.include('cannot tolerate')
-          .and.include(`Replica ${hung}: the disk hangs`);
-        if (engine === 'omnipaxos') expect(await metric(hung, 'etcd_server_is_leader')).to.equal(0);
+      await hang(prefix);
+      await write(healthy, writeCount);
+      if (writeCount * value.length > memoryLimitBytes)
+        expect(await anonymousBytes(hung)).to.be.below(memoryLimitBytes);
+      await logged(hung, 'disk-hangs');
+      const readiness = await page(hung, '/readyz');
+      expect(readiness.status).to.equal(503);
+      expect(await readiness.text()).to.include('the disk hangs');
+      expect(await metric(hung, 'synod_disk_hanging')).to.equal(1);
+      expect(await status())
+        .to.include('cannot tolerate')
+        .and.include(`Replica ${hung}: the disk hangs`);
+      if (engine === 'omnipaxos') expect(await metric(hung, 'etcd_server_is_leader')).to.equal(0);
 
-        await heal();
-        await logged(hung, 'disk-responds');
-        await cluster.untilServing(hung);
-        expect((await cluster.client(hung).range(range('key/99'))).count).to.equal(1n);
+      await heal();
+      await logged(hung, 'disk-responds');
+      await cluster.untilServing(hung);
+      expect((await cluster.client(hung).range(range('key/99'))).count).to.equal(1n);
 
-        await hang(prefix);
-        await write(healthy, 50);
-        await terminate(hung);
-      });
+      await hang(prefix);
+      await write(healthy, 50);
+      await terminate(hung);
+    });
 
   it('keep serving while the backup directory hangs, report it, recover, and exit', async () => {
     await hang(pathOf('backups'));
