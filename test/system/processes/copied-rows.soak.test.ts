@@ -4,6 +4,7 @@ import { expect } from 'chai';
 import { put } from '../../api/etcd/etcd-client.js';
 import { laggingCluster, type LaggingCluster } from './lagging-cluster.js';
 
+// The rules are tested in sim/copied-rows. These cases kill a process during a copy, and damage a file of LMDB.
 describe('a replica that copies the state file of a peer', () => {
   let cluster: LaggingCluster;
   beforeEach(async () => {
@@ -40,36 +41,6 @@ describe('a replica that copies the state file of a peer', () => {
       await cluster.client(1).put(put(`during/${count % 50}`, 'x'.repeat(4000)));
     expect(cluster.logOf(3)).to.include('state-file-copied');
     await cluster.expectEveryWrite();
-  });
-
-  it('fetches a snapshot if the sender is killed', async () => {
-    await cluster.beginCopy();
-    await cluster.kill([1, 2]);
-    await cluster.start([1, 2]);
-    await expectSnapshot();
-  });
-
-  it('fetches a snapshot if the sender is stopped', async () => {
-    await cluster.beginCopy();
-    for (const id of [1, 2]) process.kill(cluster.pidOf(id), 'SIGSTOP');
-    await cluster.untilLogged(3, 'snapshot-transfer-failed');
-    for (const id of [1, 2]) process.kill(cluster.pidOf(id), 'SIGCONT');
-    await expectSnapshot();
-  });
-
-  it('delays no write while it is stopped', async () => {
-    await cluster.beginCopy();
-    process.kill(cluster.pidOf(3), 'SIGSTOP');
-    await cluster.write(100);
-    process.kill(cluster.pidOf(3), 'SIGCONT');
-    await cluster.untilLogged(3, 'snapshot-installed');
-    await cluster.expectEveryWrite();
-  });
-
-  it('fetches a snapshot if a bit flips in the copy', async () => {
-    damage(3, await cluster.beginCopy(), 1);
-    await cluster.untilLogged(3, 'wrong checksum');
-    await expectSnapshot();
   });
 
   it('fetches a snapshot from another peer if a bit flips in the file of the sender', async () => {

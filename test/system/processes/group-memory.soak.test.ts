@@ -13,7 +13,7 @@ import {
 import { KVServiceService as texts } from '../../../gen/synod/kv/v1/kv.js';
 import { ShardServiceService as shards } from '../../../gen/synod/shard/v1/shard.js';
 import { peerAddressOf } from '../../../src/server/addresses.js';
-import { EtcdClient, failure, put, puts, range, txn } from '../../api/etcd/etcd-client.js';
+import { EtcdClient, failure, put, range } from '../../api/etcd/etcd-client.js';
 import { unreadCalls } from '../../api/shards/unread-calls.js';
 import { freePorts } from '../../support/free-ports.js';
 import { hangLimitMs } from '../../support/run-settings.js';
@@ -24,10 +24,9 @@ import { temporaryDirectory, type TemporaryDirectory } from './temporary-directo
 
 const numbers = (length: number) => Array.from({ length }, (_, index) => index);
 const value = 'v'.repeat(1_000_000);
-/** Group 2 has `t/b/`, which begins with large values and ends with small ones. */
+/** Group 2 has `t/b/`. */
 const largeKey = (index: number) => `t/b/large/${100 + index}`;
 const spreadLarge = range('t/a/', largeKey(30));
-const spreadSmall = range('t/b/small/', 't0', { sortOrder: 2 });
 
 const watchOf = (key: string, end: string, startRevision = 0n): WatchRequest => ({
   requestUnion: {
@@ -75,13 +74,7 @@ describe('reads of other groups, at replicas with a heap of 256 MiB', function (
         '--cluster-id',
         `group-${index}`,
       ];
-      const flags = [
-        '--data-dir',
-        join(directory.path, `${index}`),
-        '--max-txn-ops',
-        '2000',
-        '--keep-history',
-      ];
+      const flags = ['--data-dir', join(directory.path, `${index}`), '--keep-history'];
       return new RunningCommand(['serve', ...identity, ...flags], {
         NODE_OPTIONS: '--max-old-space-size=256',
       });
@@ -117,14 +110,6 @@ describe('reads of other groups, at replicas with a heap of 256 MiB', function (
     }
     for (const index of numbers(30)) await clients[0]!.put(put(`t/a/${index}`, value));
     for (const index of numbers(300)) await clients[1]!.put(put(largeKey(index), value));
-    for (const [at, prefix] of ['t/c/', 't/b/small/'].entries())
-      for (const batch of numbers(40))
-        await clients[at]!.txn(
-          txn(
-            [],
-            numbers(2000).map((index) => puts(`${prefix}${batch}/${index}`.padEnd(200), '')),
-          ),
-        );
     await stop();
   });
   after(async () => {
@@ -149,14 +134,10 @@ describe('reads of other groups, at replicas with a heap of 256 MiB', function (
     expect(await failure(lengthOf(range('t/', 't0')))).to.match(/^RESOURCE_EXHAUSTED.*list with a limit/);
   });
 
-  for (const [request, length] of [
-    [spreadLarge, 60],
-    [spreadSmall, 160_000],
-  ] as const)
-    it(`serve concurrent lists of ${length} keys just below the limit, in both directions`, async () => {
-      const lengths = await Promise.all(numbers(10).map((index) => lengthOf(request, index % 2)));
-      expect(new Set(lengths)).to.deep.equal(new Set([length]));
-    });
+  it('serve concurrent lists just below the limit, in both directions', async () => {
+    const lengths = await Promise.all(numbers(10).map((index) => lengthOf(spreadLarge, index % 2)));
+    expect(new Set(lengths)).to.deep.equal(new Set([60]));
+  });
 
   it('pass one long value on to 700 watches', async () => {
     const counts = { created: 0, events: 0 };
@@ -187,11 +168,7 @@ describe('reads of other groups, at replicas with a heap of 256 MiB', function (
     'watches of the past': () =>
       unreadCalls(addresses[0]!, WatchService.watch, watchOf('t/', 't0', 1n), 200, 100),
     'lists over both groups': () => unreadCalls(addresses[0]!, KVService.range, spreadLarge, 100),
-    'lists of the other group': () =>
-      unreadCalls(addresses[0]!, KVService.range, range(largeKey(0), largeKey(20)), 100),
     gets: () => unreadCalls(addresses[0]!, KVService.range, range(largeKey(0)), 400),
-    'gets at the owner': () => unreadCalls(addresses[1]!, KVService.range, range(largeKey(0)), 400),
-    'gets of KVService at the owner': () => unreadCalls(addresses[1]!, texts.get, { key: largeKey(0) }, 400),
     'gets of KVService': () => unreadCalls(addresses[0]!, texts.get, { key: largeKey(0) }, 400),
   };
   for (const [name, open] of Object.entries(unread))

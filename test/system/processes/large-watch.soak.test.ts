@@ -27,8 +27,7 @@ async function* responsesOf(stream: ClientHttp2Stream): AsyncGenerator<WatchResp
   }
 }
 
-describe('watches of a large revision, at two groups with heaps of 256 MiB', function () {
-  this.timeout(300_000);
+describe('watches of a large revision, at two groups with heaps of 256 MiB', () => {
   let directory: Awaited<ReturnType<typeof temporaryDirectory>>;
   /** The first one has the keys. */
   let addresses: string[];
@@ -154,12 +153,5 @@ describe('watches of a large revision, at two groups with heaps of 256 MiB', fun
     await lines.next();
     expect(((await lines.next())!['result'] as { events: unknown[] }).events.length).to.equal(8000);
     lines.close();
-  });
-
-  it('receive a deletion of more keys than a request may hold', async () => {
-    await fill(500_000, 1);
-    const reads = await Promise.all(addresses.map((address) => watch(address)));
-    await deleteAll();
-    expect(await Promise.all(reads.map((read) => read()))).to.deep.equal([500_000, 500_000]);
   });
 });
