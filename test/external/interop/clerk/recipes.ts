@@ -379,6 +379,8 @@ export function describeRecoveries(cluster: ProductCluster): void {
         await space.delete('b');
         await expectRecovery(async (mirror) => {
           await restore(...(catchesUp ? ['--bump-revision', '0'] : []));
+          // The restore ends the sessions. A write whose first attempt times out could then not be repeated safely.
+          space = cluster.clerk().namespace(prefix);
           if (!catchesUp) return;
           await space.count();
           await fill(space, 'a', 'same revision');
