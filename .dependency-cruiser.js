@@ -184,7 +184,7 @@ const testPrograms = [
   '^test/external/interop/node/client\\.js$',
   '^test/system/deploy/expiring-certificate\\.ts$',
   '^test/external/differential/stop-at-steps\\.ts$',
-  '^test/(setup|no-sockets|progress-reporter|correctness/scenarios/run|external/compatibility/(write-fixtures|write-killed|surface-write|releases/build))\\.ts$',
+  '^test/(setup|runner/(run|reporter|no-sockets)|correctness/scenarios/run|external/compatibility/(write-fixtures|write-killed|surface-write|releases/build))\\.ts$',
   '^test/correctness/mutants/(run|subject|substitution)\\.ts$',
   '^test/(system/fuzz/run|system/stress/(run|memory-log|container)|grpc-server/fuzz|nodejs/directory-holder|cli/sim/scripted-worker|system/processes/(many-calls|collect-garbage)|correctness/scenarios/durability/(replica-main|slow-sync))\\.ts$',
 ];

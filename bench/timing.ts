@@ -1,6 +1,6 @@
 // Measures what only a real clock can show, and asserts nothing. test/sim/timing has the limits in virtual time.
-// Usage: node build/bench/timing.js [--rounds n] [part...]. The part `heal` runs only if it is named, and needs the namespaces of
-// `make test-linux`.
+// Usage: node build/bench/timing.js [--rounds n] [part...]. The part `heal` runs only if it is named, and needs the namespaces that
+// test/runner/mocha.ts gives an isolated file.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { Clerk } from '../src/client/clerk.js';

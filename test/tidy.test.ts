@@ -61,7 +61,9 @@ function isDead(link: string): boolean {
 describe('tidy', () => {
   it('lists only existing test files as slow', () => {
     const names = readFileSync('test/slow-files.txt', 'utf8').match(/^[a-z].*/gm)!;
-    expect(names.filter((name) => !existsSync(`test/${name}.test.ts`))).to.deep.equal([]);
+    expect(
+      names.filter((name) => !existsSync(`test/${name}${name.endsWith('/') ? '' : '.test.ts'}`)),
+    ).to.deep.equal([]);
   });
 
   it('uses no banned word in code, comments or docs', () => {

@@ -18,7 +18,7 @@ const tlsFiles = {
   'service-account-signing-key-file': 'server.key',
 };
 
-/** Installs the Kubernetes of `make apps` unless it is there, and returns its name and version. */
+/** Installs the Kubernetes of the tests unless it is there, and returns its name and version. */
 export function installKubernetes(): string {
   run('make', ['-C', ownCheckout, `${installation}/.built`]);
   return run(program, ['--version']).trim();

@@ -11,8 +11,6 @@ build/clients/go/tests: $(GO_CLIENT_SOURCES) $(wildcard clients/go/*_test.go)
 	go test -C clients/go -c -o $(CURDIR)/$@
 	@touch $@
 
-interop: $(GO_CLIENT_PROGRAMS) build/clients/go/tests
-
 build/clients/go/staticcheck: clients/go/go.mk
 	GOBIN=$(CURDIR)/$(@D) go install $(STATICCHECK)
 	@touch $@

@@ -15,7 +15,7 @@ const builtFromModule = (name: string): EtcdVersion => ({
   restorer: [resolve('build/etcd', name, 'etcdutl')],
 });
 
-/** The Makefile builds 3.5 and 3.6 only for the files `*.soak.test.ts` below test/external/differential/, whose folder etcd/ pins them. */
+/** The runner builds 3.5 and 3.6 only for the files `*.soak.test.ts` below test/external/differential/, whose folder etcd/ pins them. */
 export const etcdVersions = {
   '3.4': { name: '3.4', program: ['/usr/bin/etcd'], restorer: ['/usr/bin/etcdctl'] },
   '3.5': builtFromModule('3.5'),

@@ -36,8 +36,8 @@ process.on('exit', () => {
 });
 
 /** The default action would skip that handler. It listens only while processes run, because a busy simulation would never call it. */
-function exitOnTermination(): void {
-  if (process.listenerCount('SIGTERM') === 1) process.exit(143);
+function exitOnTermination(signal: NodeJS.Signals): void {
+  if (process.listenerCount(signal) === 1) process.exit(signal === 'SIGINT' ? 130 : 143);
 }
 
 /**
@@ -74,12 +74,12 @@ export class TestProcess {
     for (const stream of ['stdout', 'stderr'] as const)
       this.#child[stream]?.setEncoding('utf8').on('data', (text: string) => this.#record(stream, text));
     this.#child.stdin?.on('error', () => undefined);
-    if (running.size === 0) process.on('SIGTERM', exitOnTermination);
+    if (running.size === 0) process.on('SIGTERM', exitOnTermination).on('SIGINT', exitOnTermination);
     running.add(this);
     this.exited = new Promise((resolve) => {
       this.#child.once('close', (code, signal) => {
         running.delete(this);
-        if (running.size === 0) process.off('SIGTERM', exitOnTermination);
+        if (running.size === 0) process.off('SIGTERM', exitOnTermination).off('SIGINT', exitOnTermination);
         this.exit = code ?? signal!;
         if (crashSignals.includes(this.exit)) this.#saveCrash(commandLine);
         resolve({ exit: this.exit, stdout: this.stdout, stderr: this.stderr });

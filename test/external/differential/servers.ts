@@ -34,7 +34,7 @@ export async function etcdctl(address: string, command: string): Promise<string>
 
 /** Starts etcd as a single member, which stands for all members. */
 export async function startEtcd(flags: readonly string[] = []): Promise<Server> {
-  if (!existsSync(etcdProgram)) throw new Error(`${etcdProgram} is missing; make interop builds it`);
+  if (!existsSync(etcdProgram)) throw new Error(`${etcdProgram} is missing; make test TEST=NAME builds it`);
   const [clientAddress, peerAddress] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
   const [clientUrl, peerUrl] = [`http://${clientAddress}`, `http://${peerAddress}`];
   const directory = await mkdtemp(join(tmpdir(), 'synod-differential-'));

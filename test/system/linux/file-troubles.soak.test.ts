@@ -26,7 +26,7 @@ async function readAll(site: Site, past: Past, when: string): Promise<string[]> 
   return complaints;
 }
 
-/** Runs in its own mount namespace: `make test-linux`. */
+/** Runs in its own mount namespace. */
 describe('a replica serves, and each command that reads its files is right or fails, if', function () {
   this.timeout(3 * hangLimitMs);
 

@@ -20,7 +20,7 @@ async function synod(args: readonly string[], ready: RegExp) {
   return { code, output };
 }
 
-/** Runs in its own mount namespace: `make test-linux`. */
+/** Runs in its own mount namespace. */
 describe('a first start on a disk that fills', () => {
   let mount: string;
 

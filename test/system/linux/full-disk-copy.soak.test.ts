@@ -3,7 +3,7 @@ import { expect } from 'chai';
 import { laggingCluster, type LaggingCluster } from '../processes/lagging-cluster.js';
 import { smallDisk } from './small-disk.js';
 
-/** Runs in its own mount namespace: `make test-linux`. */
+/** Runs in its own mount namespace. */
 describe('a copy of a state file', () => {
   let cluster: LaggingCluster;
   let disks: Record<'sender' | 'receiver', ReturnType<typeof smallDisk>>;

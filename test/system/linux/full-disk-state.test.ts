@@ -11,7 +11,7 @@ import { laggingCluster } from '../processes/lagging-cluster.js';
 import { inTurn } from '../../support/in-turn.js';
 import { smallDisk } from './small-disk.js';
 
-/** Runs in its own mount namespace: `make test-linux`. */
+/** Runs in its own mount namespace. */
 describe('a replica whose disk fills', () => {
   const transfers = [
     { name: 'a backlog', failure: 'snapshot-uses-reserve', success: 'backlog-applied' },

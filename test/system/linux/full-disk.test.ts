@@ -18,7 +18,7 @@ import { run } from './run.js';
 const limits = { timeoutMs: hangLimitMs };
 const mebibyte = 1024 * 1024;
 
-/** Runs in its own mount namespace: `make test-linux`. */
+/** Runs in its own mount namespace. */
 describe('a cluster on a full disk', () => {
   let mount: string;
 

@@ -7,7 +7,7 @@ import { until } from '../../support/until.js';
 import { expectEachOnce, history } from '../../trail/recorded.js';
 import { smallDisk } from './small-disk.js';
 
-/** Runs in its own mount namespace: `make test-linux`. */
+/** Runs in its own mount namespace. */
 describe('a replica whose trail is on a full disk', () => {
   it('keeps serving and starting, reports the loss, and declares it when there is space again', async () => {
     const cluster = await flaggedCluster([]);

@@ -6,7 +6,7 @@ import { RoutedClusters } from './routed-clusters.js';
 const longOutageMs = 45_000;
 
 /**
- * Runs in a network namespace of its own: `make test-linux`. test/sim has the limits for the time of a recovery, and bench/timing.ts
+ * Runs in a network namespace of its own. test/sim has the limits for the time of a recovery, and bench/timing.ts
  * measures it.
  */
 describe('clusters whose network heals', () => {

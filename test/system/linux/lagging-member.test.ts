@@ -11,7 +11,7 @@ import { routedReplicas, type RoutedReplicas } from './routed-replicas.js';
 const value = 'x'.repeat(40_000);
 const putIntervalMs = 100;
 
-/** Runs in a network namespace of its own: `make test-linux`. */
+/** Runs in a network namespace of its own. */
 describe('a member behind a link of 2 Mbit/s, under 400 kB/s of writes', () => {
   let cluster: RoutedReplicas;
   before(async () => {

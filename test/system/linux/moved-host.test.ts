@@ -13,7 +13,7 @@ import { until } from '../../support/until.js';
 import { RoutedHosts } from './network.js';
 import { run } from './run.js';
 
-/** Runs in network and mount namespaces of its own: `make test-linux`. */
+/** Runs in network and mount namespaces of its own. */
 describe('a channel to a host name', () => {
   it('follows the name to a new address while the old one drops packets', async () => {
     const directory = await temporaryDirectory();

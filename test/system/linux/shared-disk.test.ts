@@ -14,7 +14,7 @@ import { smallDisk } from './small-disk.js';
 
 const mebibyte = 2 ** 20;
 
-/** Runs in its own mount namespace: `make test-linux`. */
+/** Runs in its own mount namespace. */
 describe('a replica on a volume of 320 MiB', () => {
   let directory: TemporaryDirectory;
   let disk: ReturnType<typeof smallDisk>;

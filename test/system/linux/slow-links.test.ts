@@ -7,7 +7,7 @@ import { routedReplicas, type RoutedReplicas } from './routed-replicas.js';
 
 const long = 'x'.repeat(500_000);
 
-/** Runs in a network namespace of its own: `make test-linux`. */
+/** Runs in a network namespace of its own. */
 describe('links of 2 Mbit/s', () => {
   let cluster: RoutedReplicas;
   let clerk: Clerk;

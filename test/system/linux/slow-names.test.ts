@@ -35,7 +35,7 @@ function responseTo(query: Buffer, addressesOf: (host: number) => string[]): Buf
   ]);
 }
 
-/** Runs in network and mount namespaces of its own: `make test-linux`. */
+/** Runs in network and mount namespaces of its own. */
 describe('replicas with host names', () => {
   let cluster: RoutedReplicas;
   let server: Socket;

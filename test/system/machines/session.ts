@@ -3,7 +3,6 @@
 import { expect } from 'chai';
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { stripVTControlCharacters } from 'node:util';
 import { freePorts } from '../../support/free-ports.js';
 import type { TestProcess } from '../../support/process.js';
 import { until } from '../../support/until.js';
@@ -130,8 +129,7 @@ export async function shortForm(machine: Machine): Promise<void> {
 
 export async function makeTest(machine: Machine): Promise<void> {
   const { stdout } = await machine.run('make test');
-  const counts = [...stripVTControlCharacters(stdout).matchAll(/(\d+) passing \((\w+)\)/g)];
-  // One count is that of the deterministic tests, and one that of the lab scenarios.
-  expect(counts).to.have.length(2);
-  console.log(`    ${counts.map(([, count, time]) => `${count} tests in ${time}`).join(' and ')}`);
+  const totals = stdout.trimEnd().split('\n').at(-1);
+  expect(totals).to.match(/: [1-9]\d{3,} passed, 0 failed$/);
+  console.log(`    ${totals}`);
 }

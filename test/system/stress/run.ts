@@ -140,7 +140,6 @@ for (const seed of seeds()) {
   await runAndReport(seed);
   if (interruption.signal.aborted) break;
 }
-// .ci/run reads the counts and the failures in the format of mocha.
 console.log(`\n  ${verdicts.length - summaries.length} passing; ${figuresOf(verdicts)}`);
 if (summaries.length > 0) console.log(`  ${summaries.length} failing`);
 for (const [index, summary] of summaries.entries()) console.log(`  ${index + 1}) ${summary}`);

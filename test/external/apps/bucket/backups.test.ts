@@ -22,7 +22,7 @@ const page = 'docs/operate/backup-to-s3.md';
 const passphrase = 'the same on all machines, and long enough';
 const credentials = { accessKey: 'synod', secretKey: 'a secret for this test' };
 
-/** Runs in a network namespace of its own, because the S3 server has many fixed ports: `make apps`. */
+/** Runs in a network namespace of its own, because the S3 server has many fixed ports. */
 for (const version of inTurn(['oldest', 'newest']))
   describe(`the guide to backups in a bucket, with the ${version} rclone`, function () {
     this.timeout(5 * hangLimitMs);

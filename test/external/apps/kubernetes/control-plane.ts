@@ -8,13 +8,13 @@ import { TestProcess } from '../../../support/process.js';
 
 export const kube = (program: string): string => resolve('build/apps/kubernetes/bin', program);
 
-/** Kubernetes refuses to advertise 127.0.0.1. `make apps` runs these tests in a network namespace with only a loopback device. */
+/** Kubernetes refuses to advertise 127.0.0.1. These tests run in a network namespace with only a loopback device. */
 export const nodeAddress = '192.0.2.1';
 
 /** Issues kubeadm's certificates to `pki/`. Returns a function that runs further phases of `kubeadm init`. */
 export async function kubeadm(directory: string) {
   if ((await runProgram(['ip', '-o', 'link', 'show', 'up'])).trim().includes('\n'))
-    throw new Error('run this test with make apps');
+    throw new Error('run this test with make test TEST=NAME');
   await runProgram(['ip', 'address', 'replace', `${nodeAddress}/32`, 'dev', 'lo']);
   const config = join(directory, 'kubeadm.yaml');
   const documents = [

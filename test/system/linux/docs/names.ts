@@ -4,7 +4,13 @@ import { synodProgram } from '../../../../src/cli/program.js';
 import { splitWords } from '../../../../src/cli/shell/words.js';
 import { FakeTerminal } from '../../../cli/fake-terminal.js';
 
-const makefile = ['Makefile', 'release/release.mk', 'clients/go/go.mk', 'clients/python/python.mk']
+const makefile = [
+  'Makefile',
+  'release/release.mk',
+  'clients/go/go.mk',
+  'clients/python/python.mk',
+  'scripts/test-tools.mk',
+]
   .map((path) => readFileSync(path, 'utf8'))
   .join('\n');
 const synod = synodProgram(new FakeTerminal(), () => undefined);

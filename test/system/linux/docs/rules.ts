@@ -156,14 +156,9 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
   ],
   'docs/internals/simulation.md': [shortSim, { command: 'sim --totals', mention: true }],
   'docs/internals/testing.md': [
-    { command: /^make test TEST=|mocha/, replace: { '**': 'acceptor*' }, prints: /[1-9]\d* passing/ },
-    { command: /^make (test|interop)/, notRun: 'CI consists of these' },
-    { command: 'make stress', notRun: 'a seed takes minutes; CI runs a short one' },
-    { command: 'make endurance', notRun: 'it takes an hour' },
-    { command: 'make compat', notRun: 'it builds each release; make test-real runs its short form' },
-    { command: 'make deploy-test', notRun: 'it needs root, and downloads Debian' },
-    { command: 'make apps', notRun: 'it downloads the applications' },
-    shortSim,
+    { command: /^make test TEST=|mocha/, replace: { '**': 'acceptor*' }, prints: /[1-9]\d* pass(ed|ing)/ },
+    { command: /^make test-(all|machines)/, notRun: 'the nightly workflow consists of these' },
+    { command: 'make stress', notRun: 'a seed takes minutes; system/stress/stress.real runs a short one' },
     {
       command: 'make scenarios',
       before: 'ln -sfn "$clone/.git" .git',
@@ -178,7 +173,7 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
     { command: 'make fuzz', append: 'COUNT=50' },
     { command: 'fuzz.js', replace: { '10000000': '1000' } },
   ],
-  'examples/README.md': [{ command: '', notRun: 'make interop runs the commands of this page' }],
+  'examples/README.md': [{ command: '', notRun: 'external/interop/examples runs the commands of this page' }],
 };
 
 /** Pages that continue in the shell of another page, and use its cluster. */
