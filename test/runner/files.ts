@@ -23,7 +23,7 @@ export function kindOf(name: string): Kind {
 }
 
 /** The targets of scripts/test-tools.mk that a file needs. Each row that matches counts. */
-const tools: ReadonlyArray<readonly [RegExp, string]> = [
+const tools: readonly (readonly [RegExp, string])[] = [
   [/^system\/linux\//, 'linux-tools'],
   [/^external\/(interop|differential|apps)\//, 'interop-tools'],
   [/^external\/interop\/grpc-server/, 'conformance-tools'],

@@ -31,7 +31,7 @@ export class Journal {
   }
 
   read(): Run | undefined {
-    return existsSync(this.#path) ? JSON.parse(readFileSync(this.#path, 'utf8')) : undefined;
+    return existsSync(this.#path) ? (JSON.parse(readFileSync(this.#path, 'utf8')) as Run) : undefined;
   }
 
   write(run: Run): void {

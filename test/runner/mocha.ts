@@ -60,7 +60,7 @@ export async function* runMocha(
     const [text = '', json] = line.split(resultMark);
     if (json === undefined || text !== '') console.log(text);
     if (json === undefined) continue;
-    const result: Result = JSON.parse(json);
+    const result = JSON.parse(json) as Result;
     missing.delete(result.name);
     hasFailure ||= result.failures.length > 0;
     yield result;

@@ -21,12 +21,12 @@ function reportDeadWorker(message: unknown): void {
 export default class Reporter extends Mocha.reporters.Base {
   #file: string | undefined;
   #passed = 0;
-  #failed: Array<{ test: Mocha.Test; message: string }> = [];
+  #failed: { test: Mocha.Test; message: string }[] = [];
   #ms = 0;
 
   constructor(runner: Mocha.Runner, options: Mocha.MochaOptions) {
     super(runner, options);
-    if (runner.isParallelMode()) subscribe('child_process', reportDeadWorker);
+    if (options.parallel === true) subscribe('child_process', reportDeadWorker);
     runner.on(EVENT_TEST_PASS, (test) => {
       this.#add(test);
       this.#passed += 1;
