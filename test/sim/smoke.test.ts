@@ -35,7 +35,8 @@ describe('simulated clusters', () => {
       this.timeout(10_000 + seedLimitMs * seedLimit);
       this.slow(60_000);
       let sums = emptyTotals(engine);
-      while (sums.seeds < (haveMostFinished(sums) ? seedCount : seedLimit)) {
+      while (sums.seeds < seedLimit) {
+        if (sums.seeds === seedCount && haveMostFinished(sums)) break;
         const outcome = await simulate({ engine, seed: firstSeed + sums.seeds, hasTrace: false });
         expectPassed(outcome);
         sums = addSeed(sums, seedResultOf(outcome));

@@ -176,7 +176,12 @@ export async function expectRestorable(backup: string, engine: string, path: str
   }
 }
 
-/** Takes a running cluster of the current release through writes, snapshots, a catch-up and a restart. */
+/** Takes a running cluster of the current release through writes, snapshots, restarts, a catch-up, a backup and a restore. */
+export async function goOnLiving(cluster: MixedCluster, contents: Contents): Promise<void> {
+  await catchUpAndRestart(cluster, contents);
+  await saveAndRestore(cluster, contents);
+}
+
 export async function catchUpAndRestart(cluster: MixedCluster, contents: Contents): Promise<void> {
   await cluster.finishUpgrade();
   await expectContents(cluster, current, contents);

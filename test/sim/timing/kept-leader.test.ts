@@ -52,8 +52,9 @@ describe('The voters keep their leader', () => {
     async (voters, seed) => {
       let elections = 0;
       let runs = 0;
-      // Three of ten can occur by chance, so further clusters follow until the share has settled.
-      for (; runs < (elections <= runs / 5 ? 10 : 50); runs += 1) {
+      // Three of ten can occur by chance, so the share of 50 clusters decides then.
+      for (; runs < 50; runs += 1) {
+        if (runs === 10 && elections <= 2) break;
         const cluster = await healthyCluster(voters, 10 * seed + runs);
         for (const { host } of cluster.machines) cluster.simulation.network.losePackets(host, 0.1);
         elections += await electionsDuring(cluster, 2000);

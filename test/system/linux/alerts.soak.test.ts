@@ -15,28 +15,13 @@ import { until } from '../../support/until.js';
 import { callAt } from '../../support/users.js';
 import { addressesOf, AlertLab, serving, type Member } from './alerts-lab.js';
 import { etcdRules } from './alerts-of-etcd.js';
-import { poll, rulesFile, type Prometheus } from './prometheus.js';
+import { poll, rulesFile } from './prometheus.js';
 import { run } from './run.js';
 import { itSideBySide, type Case } from './side-by-side.js';
 
 const mebibyte = 2 ** 20;
 
 const fullName = (name: string): string => (name.startsWith('etcd') ? name : `Synod${name}`);
-
-/** Starts a Prometheus in which none of the alerts is active. A stall of the machine is a cause too, and a Prometheus remembers it. */
-function quietPrometheus(
-  lab: AlertLab,
-  clusters: readonly Member[][],
-  names: readonly string[],
-): Promise<Prometheus> {
-  return until(`none of ${names.join(', ')} is active without a cause`, hangLimitMs, async () => {
-    const prometheus = await lab.monitor(...clusters);
-    const active = await prometheus.active();
-    if (names.every((name) => !active.includes(fullName(name)))) return prometheus;
-    await prometheus.close();
-    return undefined;
-  });
-}
 
 /** Runs in its own mount namespace, and needs Prometheus. Each case has a lab of its own. */
 describe("The shipped alerts and etcd's, with Prometheus and real causes", function () {
@@ -89,7 +74,12 @@ describe("The shipped alerts and etcd's, with Prometheus and real causes", funct
       const lab = new AlertLab();
       try {
         const { clusters, cause } = await prepare(lab);
-        const prometheus = await quietPrometheus(lab, clusters, names);
+        const prometheus = await lab.monitor(...clusters);
+        const active = await prometheus.active();
+        expect(
+          names.filter((name) => active.includes(fullName(name))),
+          'active without a cause',
+        ).to.deep.equal([]);
         await cause();
         for (const name of names)
           expect(await prometheus.fired(fullName(name), limitMs)).not.to.match(/<no value>|^ | {2}/);

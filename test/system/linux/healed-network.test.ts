@@ -38,9 +38,9 @@ describe('clusters whose network heals', () => {
     return healAfter(longOutageMs);
   });
 
-  itWhenExhaustive('take back a replica that was cut off for 8 s', () => {
+  itWhenExhaustive('take back a replica that was cut off for 45 s', () => {
     routed.network.isolate(1);
-    return healAfter(8000);
+    return healAfter(longOutageMs);
   });
 
   it('recover after all links were down for 200 ms of each 400 ms', async () => {

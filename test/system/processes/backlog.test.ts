@@ -27,4 +27,18 @@ describe('a replica that was away from a cluster with state files', () => {
     expect(cluster.logOf(3)).to.not.include('snapshot-fetched');
     await cluster.expectEveryWrite();
   });
+
+  it('fetches a snapshot if the senders of the backlog are killed, and again if they are killed during that', async () => {
+    await beginCatchUp();
+    await cluster.kill([1, 2]);
+    const bytes = cluster.bytesOf(3, 'state-');
+    await Promise.all([1, 2].map((id) => cluster.launch(id)));
+    await cluster.untilLogged(3, 'snapshot-fetched');
+    await cluster.untilAll('its files grow', (id) => cluster.bytesOf(id, 'state-') > bytes + 2e6, [3]);
+    await cluster.kill();
+    expect(cluster.logOf(3)).to.not.include('snapshot-installed');
+    await cluster.start();
+    await cluster.untilLogged(3, 'snapshot-installed');
+    await cluster.expectEveryWrite();
+  });
 });

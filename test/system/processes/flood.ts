@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { EtcdClient, put, range } from '../../api/etcd/etcd-client.js';
 
 export interface Flood {
-  readonly kind: 'put' | 'json-put' | 'list';
+  readonly kind: 'put' | 'json-put' | 'get' | 'list';
   readonly openRequests: number;
   readonly valueBytes?: number;
 }
@@ -32,7 +32,7 @@ const post = (address: string): Promise<void> =>
 function request(client: EtcdClient, index: number): Promise<unknown> {
   if (kind === 'json-put') return post(addresses[index % addresses.length]!);
   if (kind === 'put') return client.put({ ...put(`/flood/${index}`, ''), value });
-  return client.range(range('/keys/', '/keys0'));
+  return client.range(kind === 'get' ? range(`/keys/${index}`) : range('/keys/', '/keys0'));
 }
 
 async function repeat(index: number): Promise<never> {

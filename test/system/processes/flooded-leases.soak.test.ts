@@ -20,10 +20,17 @@ const leastRenewals = 6;
 
 const floods: Record<string, Flood & { readonly isAtFollower?: boolean }> = {
   // These keep the event loops of all replicas busy.
+  gets: { kind: 'get', openRequests: 2000 },
   lists: { kind: 'list', openRequests: 6 },
   // These fill the sockets between the follower and the leader.
   'puts of 50 kB at that follower': {
     kind: 'put',
+    openRequests: 1000,
+    valueBytes: 50_000,
+    isAtFollower: true,
+  },
+  'puts of 50 kB through the gateway of that follower': {
+    kind: 'json-put',
     openRequests: 1000,
     valueBytes: 50_000,
     isAtFollower: true,

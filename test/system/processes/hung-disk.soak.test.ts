@@ -70,10 +70,9 @@ describe('replicas whose writes and syncs block', function () {
   after(() => directory.remove());
 
   // The log and the state file are written by different threads. sim/timing/hung-disks combines each file with each engine.
-  // The first case writes more than the memory of the replica could hold.
-  for (const [engine, files, writeCount] of [
-    [engineOfRun, '', 1200],
-    [otherEngine, 'state-', 160],
+  for (const [engine, files] of [
+    [engineOfRun, ''],
+    [otherEngine, 'state-'],
   ] as const)
     it(`${engine} reports that the files ${files}* hang, recovers, and exits`, async () => {
       await start(['--engine', engine]);
@@ -85,9 +84,9 @@ describe('replicas whose writes and syncs block', function () {
       const prefix = `${cluster.path}/${hung}/${files}`;
 
       await hang(prefix);
-      await write(healthy, writeCount);
-      if (writeCount * value.length > memoryLimitBytes)
-        expect(await anonymousBytes(hung)).to.be.below(memoryLimitBytes);
+      // This is more than the memory of the replica could hold.
+      await write(healthy, 1200);
+      expect(await anonymousBytes(hung)).to.be.below(memoryLimitBytes);
       await logged(hung, 'disk-hangs');
       const readiness = await page(hung, '/readyz');
       expect(readiness.status).to.equal(503);

@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import { join } from 'node:path';
+import { valueLimitBytes } from '../../../../src/state/limits.js';
 import { archivedThrough, restore } from '../../../backup/archive/archived-cluster.js';
 import {
   temporaryDirectory,
@@ -9,10 +10,18 @@ import { freePorts } from '../../../support/free-ports.js';
 import { hangLimitMs } from '../../../support/run-settings.js';
 import { until } from '../../../support/until.js';
 import { MixedCluster } from '../cluster.js';
-import { expectVersions, limits, numberedEntries, putAll, revisionAt, type Contents } from '../contents.js';
-import { runOn } from '../life.js';
-import { builtSoftware, current, type Software } from '../software.js';
-import { releasesOfRun } from './release.js';
+import {
+  expectContents,
+  expectVersions,
+  limits,
+  numberedEntries,
+  putAll,
+  revisionAt,
+  type Contents,
+} from '../contents.js';
+import { goOnLiving, runOn } from '../life.js';
+import { builtSoftware, current, Software } from '../software.js';
+import { builtRelease, releasesOfRun } from './release.js';
 
 describe('the data of a release', () => {
   let directory: TemporaryDirectory;
@@ -77,4 +86,39 @@ describe('the data of a release', () => {
       await inDev(current, 'restarted');
     });
   }
+
+  // This case builds a further release, so it runs in the turn of the later one.
+  if (releasesOfRun.some(({ commit }) => commit === '6a70997'))
+    it('recovers after 6a70997 has exited at the first snapshot of the keys of 489e8bd', async () => {
+      const contents: Contents = { values: {} };
+      const first = new Software(await builtRelease('489e8bd'));
+      const second = new Software(await builtRelease('6a70997'));
+      const started = (cluster = await MixedCluster.at(directory.path, 'paxos', []));
+      await started.start(first);
+      const clerk = await first.clerk(started.endpoints);
+      await putAll(clerk, contents, numberedEntries('key', 1200, 1000));
+      await clerk.close();
+      await started.stop('SIGTERM');
+
+      await started.start(second);
+      await started.untilStateVersion(5);
+      const processes = started.ids.map((id) => started.processOf(id));
+      const writer = await second.clerk(started.endpoints);
+      const large = numberedEntries('load', 40, valueLimitBytes);
+      const writing = putAll(writer, contents, large).catch(() => undefined);
+      await Promise.race(processes.map(({ exited }) => exited));
+      const { exit, stderr } = processes.find((one) => one.exit !== undefined)!;
+      await started.stop('SIGKILL');
+      await writer.close();
+      await writing;
+      expect(exit).to.equal(70);
+      expect(stderr).to.include('the fragments of a version differ');
+
+      await started.start(current);
+      await started.untilStatus('each replica has a snapshot', (all) =>
+        all.every(({ storage }) => storage?.snapshotThrough !== null),
+      );
+      await expectContents(started, current, contents);
+      await goOnLiving(started, contents);
+    });
 });

@@ -9,7 +9,7 @@ import { expectEachOnce, history, synod } from '../../../trail/recorded.js';
 import { MixedCluster } from '../cluster.js';
 import { expectContents, loadPrefix, revisionAt, type Contents } from '../contents.js';
 import { votingEngines } from '../fixture.js';
-import { catchUpAndRestart, catchUpBySnapshot, createCluster, writeSnapshots } from '../life.js';
+import { catchUpBySnapshot, createCluster, goOnLiving, writeSnapshots } from '../life.js';
 import { canRollFrom, releases, type Release } from '../releases.js';
 import { builtSoftware, current, type Software } from '../software.js';
 import { whileCounting } from './counters.js';
@@ -54,7 +54,7 @@ function itRollsFrom(release: Release): void {
         await expectContents(cluster, old, contents);
 
         await restart(cluster.ids, current);
-        await catchUpAndRestart(cluster, contents);
+        await goOnLiving(cluster, contents);
       });
       await expectContents(cluster, current, contents);
     });
