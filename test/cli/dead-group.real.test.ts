@@ -5,6 +5,8 @@ import type { Summary } from '../../src/status/summary.js';
 import { Groups } from '../support/groups.js';
 import { writeUsers } from '../support/page-users.js';
 import { runClient } from '../support/run-client.js';
+import { hangLimitMs } from '../support/run-settings.js';
+import { until } from '../support/until.js';
 
 const synod = (groups: Groups, line: string, ...flags: string[]) =>
   runClient([...line.split(' '), '--endpoints', groups.endpoints(1).join(), ...flags]);
@@ -43,6 +45,12 @@ describe('the commands for all groups, while one is down', () => {
 
       await groups.start(2);
       await groups.clerk().put('t/a/1', 'value');
+      // The put has passed one replica of group 1, and each of them connects again in its own time.
+      for (const endpoint of groups.endpoints(1))
+        await until(`${endpoint} reaches group 2`, hangLimitMs, async () => {
+          const { exitCode } = await runClient(['status', '--endpoints', endpoint]);
+          return exitCode === 0 || undefined;
+        });
       for (const line of lines) expect((await synod(groups, line)).exitCode, line).to.equal(0);
       expect(await verdictOf(groups)).to.include(healthy);
     }));

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { mkdirSync, readdirSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Clerk } from '../../../src/index.js';
 import { commandPath } from '../processes/command.js';
@@ -7,6 +7,18 @@ import { temporaryDirectory, type TemporaryDirectory } from '../processes/tempor
 import { freePorts } from '../../support/free-ports.js';
 import { stopProcesses, TestProcess } from '../../support/process.js';
 import { hangLimitMs } from '../../support/run-settings.js';
+
+/** A call fails with ENOSYS if strace leaves while it injects a fault there, so all threads are stopped for that moment. */
+async function detach(strace: TestProcess, traced: TestProcess, tracePath: string): Promise<void> {
+  traced.kill('SIGSTOP');
+  await traced.until('all its threads have stopped', () => {
+    const trace = readFileSync(tracePath, 'utf8');
+    const hasStopped = (thread: string) => new RegExp(`^${thread} +--- stopped by SIGSTOP`, 'm').test(trace);
+    return readdirSync(`/proc/${traced.pid}/task`).every(hasStopped);
+  });
+  await strace.stop('SIGTERM');
+  traced.kill('SIGCONT');
+}
 
 describe('a replica on an unusual file system', () => {
   let directory: TemporaryDirectory;
@@ -56,9 +68,11 @@ describe('a replica on an unusual file system', () => {
       };
       await write('before');
       await replica.until('it has a state file', () => stateFile() !== undefined);
-      const strace = new TestProcess(['strace', '-f', '-o/dev/null', ...faults(), `-p${replica.pid}`]);
+      const trace = join(directory.path, 'trace');
+      const output = [`-o${trace}`, '-etrace=pwrite64,pwritev,writev,write'];
+      const strace = new TestProcess(['strace', '-f', ...output, ...faults(), `-p${replica.pid}`]);
       await strace.printed('stderr', /attached/);
-      const relieved = replica.printed('stderr', report).then(() => strace.stop('SIGTERM'));
+      const relieved = replica.printed('stderr', report).then(() => detach(strace, replica, trace));
       await Promise.all([write('during'), relieved]);
       await write('after');
       expect(await clerk.count({ prefix: '' })).to.equal(36);
