@@ -160,7 +160,8 @@ for (const engine of variantsOfRun<EngineName>(['paxos', 'omnipaxos'])) {
       const request = cluster.replica(1).memberOperations.change({ add: [], remove: [replicaId(6)] }, never);
       const { message } = await rejection(cluster.run(request), CallError);
       expect(message).to.match(/^replicas 6 and 7 are not responding .* remove them together$/);
-      await settled(cluster, 1, await change(cluster, 1, [], [6, 7]));
+      const both = { add: [], remove: [replicaId(6), replicaId(7)] };
+      await settled(cluster, 1, await cluster.run(cluster.replica(1).memberOperations.begin(both, never)));
     });
 
     it('is refused while another one is under way', async () => {
