@@ -18,7 +18,8 @@ describe('Pipeline', () => {
   let key: string;
 
   before(async () => {
-    cluster = await startLocalCluster(3);
+    // A raw client does not repeat a call that an election refuses, and this engine has no elections.
+    cluster = await startLocalCluster(3, { engine: 'paxos' });
     client = new RawClient(cluster.endpoints[0]!);
     other = new RawClient(cluster.endpoints[1]!);
   });
