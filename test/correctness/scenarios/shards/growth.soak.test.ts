@@ -38,7 +38,9 @@ describe('a cluster of processes with data, under 16 clerks that append', () => 
         let hasReturned = false;
         const [isKilled] = await Promise.all([
           until('a move is listed', hangLimitMs, async () => {
-            const [wasOrdered, list] = [hasReturned, await synod('shard', 'list')];
+            // Only a list that is requested after the command has returned can show that the moves are over.
+            const wasOrdered = hasReturned;
+            const list = await synod('shard', 'list');
             if (!list.includes('moving to group')) return wasOrdered && isAtRest(list) ? false : undefined;
             await groups[number - 1]!.kill([leader]);
             return true;
