@@ -1,6 +1,5 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { z } from 'zod';
 import { mutants } from './all-mutants.js';
@@ -194,7 +193,7 @@ if (values.help) {
     jobs,
     json: values.json,
     record: values.record,
-    journal: new Journal(fileURLToPath(new URL('../../../', import.meta.url))),
+    journal: new Journal('build'),
   });
   process.exitCode = isGood ? 0 : 1;
 }
