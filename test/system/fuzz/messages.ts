@@ -23,9 +23,9 @@ const impossibleNumbers = [2n ** 31n, 2n ** 32n, 2n ** 40n, 2n ** 52n, 2n ** 53n
 
 const maxDepth = 6;
 
-/** A freeze, or the ping of a server with an access file, would close the cluster to the checks, as requested. */
+/** A freeze, an alarm, or the ping of a server with an access file, would close the cluster to the checks, as requested. */
 const closesCluster = ({ name, parent }: DescField): boolean =>
-  name === 'freeze' || (name === 'has_access_file' && parent.name === 'PingRequest');
+  name === 'freeze' || name === 'alarm' || (name === 'has_access_file' && parent.name === 'PingRequest');
 
 /**
  * Writes random messages from their descriptors. A stranger knows nothing about the cluster. A peer knows everything, and
