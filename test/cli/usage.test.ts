@@ -122,6 +122,11 @@ const wrong: readonly (readonly [string, readonly string[], RegExp])[] = [
   ['a malformed listen address', [...serve, '1=a:1', '--listen', ':1'], /":1" is not an address/],
   ['an empty cluster id', [...serve, '1=a:1', '--cluster-id', ''], /1 to 64 letters/],
   ['a compaction without a revision', ['compact', 'now'], /Expected a revision from 1, or "current"/],
+  [
+    'a setting without the one that it requires',
+    [...serveOne, '--trail-max-age', '1h'],
+    /--trail-max-age requires --trail-dir <directory>/,
+  ],
   ['a retention in weeks', [...serveOne, '--auto-compaction-retention', '1w'], /"1w" .* Expected a duration/],
   [
     'a duration as a number of revisions',

@@ -13,9 +13,9 @@ import { defaultEngine } from '../../bootstrap/defaults.js';
 import { OptionsError, type MemberOption } from '../../bootstrap/members.js';
 import type { RunningReplica } from '../../server/services/client-services.js';
 import { optionsOf } from '../../server/setting-options.js';
-import { settingNames, settingOf } from '../../bootstrap/settings.js';
+import { flagNameOf, settingNames, settingOf } from '../../bootstrap/settings.js';
 import { runReplica } from '../../server/start-replica.js';
-import type { ExitCode } from '../errors.js';
+import { wrongUsage, type ExitCode } from '../errors.js';
 import { checkEngineFlags, requireOption, type GivenFlags } from '../engine-flags.js';
 import { pinoLogger } from '../logger.js';
 import type { Terminal } from '../terminal.js';
@@ -58,7 +58,8 @@ export function serverOf(parsed: ServeFlags, given: GivenFlags, terminal: Termin
   checkEngineFlags(engine ?? defaultEngine, given);
   for (const name of settingNames.toReversed()) {
     const { needs } = settingOf(name);
-    if (needs !== undefined && given.has(name)) requireOption(flags[needs], usageOf(needs));
+    if (needs !== undefined && given.has(name) && flags[needs] === undefined)
+      throw wrongUsage(`--${flagNameOf(name)} requires ${usageOf(needs)}`);
   }
   try {
     const server =
