@@ -37,7 +37,7 @@ const hasRaised = (hello: Hello | undefined): boolean => (hello?.stateVersion ??
 
 const remedyAt = (stateVersion: number): string =>
   stateVersion === lastUnservedVersion
-    ? 'To upgrade without a stop, first run 0.8.0 on all members, this one too, and then `synod finish-upgrade`'
+    ? 'To upgrade without a stop, run 0.8.0 on all members, this one too, then `synod finish-upgrade`, and then this release'
     : 'To postpone the upgrade, start this replica with its earlier release';
 
 /** The cluster still runs a release beside which this one cannot serve. */
