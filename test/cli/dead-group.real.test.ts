@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Summary } from '../../src/status/summary.js';
-import { Groups } from '../support/groups.js';
+import { Groups, shards } from '../support/groups.js';
 import { writeUsers } from '../support/page-users.js';
 import { runClient } from '../support/run-client.js';
 import { hangLimitMs } from '../support/run-settings.js';
@@ -22,6 +22,12 @@ async function spread(groups: Groups): Promise<void> {
   await groups.join(2);
   await groups.move('t/a/', 2);
 }
+
+const untilBalancerMisses = (groups: Groups, count: number) =>
+  until(`the balancer misses ${count} groups`, hangLimitMs, async () => {
+    const { silentGroups } = await groups.call(shards.balance, {});
+    return silentGroups.length === count || undefined;
+  });
 
 const healthy = { exitCode: 0, state: 'healthy', severity: 'ok' };
 const groupDown = { exitCode: 2, state: 'group-down', severity: 'critical' };
@@ -43,14 +49,11 @@ describe('the commands for all groups, while one is down', () => {
       for (const line of [...lines.slice(1, -1), 'compact 1'])
         expect((await synod(groups, line, '--json')).exitCode, line).to.equal(2);
 
+      // The balancer reports a silence after 3 s, and its end at the next poll. A shorter outage can be reported after it has ended.
+      await untilBalancerMisses(groups, 1);
       await groups.start(2);
+      await untilBalancerMisses(groups, 0);
       await groups.clerk().put('t/a/1', 'value');
-      // The put has passed one replica of group 1, and each of them connects again in its own time.
-      for (const endpoint of groups.endpoints(1))
-        await until(`${endpoint} reaches group 2`, hangLimitMs, async () => {
-          const { exitCode } = await runClient(['status', '--endpoints', endpoint]);
-          return exitCode === 0 || undefined;
-        });
       for (const line of lines) expect((await synod(groups, line)).exitCode, line).to.equal(0);
       expect(await verdictOf(groups)).to.include(healthy);
     }));
