@@ -39,9 +39,11 @@ describe('the files of a target', () => {
     ]);
   });
 
-  it('are named by a pattern, a name without its suffix, or a path', () => {
+  it('are named by a pattern, a folder, a name without its suffix, or a path', () => {
     expect(filesOf('test', ['runner/run', 'test/tidy.test.ts'])).to.deep.equal(['runner/run.real', 'tidy']);
     expect(filesOf('test', ['engines/**'])).to.include('engines/paxos/crashes');
+    for (const folder of ['engines', 'test/engines/'])
+      expect(filesOf('test', [folder])).to.deep.equal(filesOf('test', ['engines/**']));
     expect(() => filesOf('test', ['tidy', 'absent'])).to.throw('TEST=absent matches no test file');
   });
 });

@@ -38,8 +38,9 @@ export const toolsOf = (names: readonly string[]): string[] =>
 
 const nameOf = (path: string): string => path.replace(/^test\/|\.test\.ts$/g, '');
 
-/** The pattern may omit `.real` and `.soak`, or be the path that a shell completes. */
+/** The pattern may omit `.real` and `.soak`, name a folder, or be the path that a shell completes. */
 const matches = (name: string, pattern: string): boolean =>
+  name.startsWith(nameOf(pattern).replace(/\/?$/, '/')) ||
   [name, name.replace(/(\.real)?(\.soak)?$/, '')].some((form) => matchesGlob(form, nameOf(pattern)));
 
 /** These folders have long files. They start early, so that short ones fill the end of the run. */
