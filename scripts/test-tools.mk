@@ -4,7 +4,8 @@ files_below = $(foreach path,$(wildcard $(1)/*),$(or $(call files_below,$(path))
 
 .PHONY: linux-tools interop-tools conformance-tools older-etcds apps releases bench-tools clients
 linux-tools: build/interop/.shared build/go/.built
-interop-tools: build/interop/.built clients
+# The downloads come early, so that they overlap with the compilation of etcd.
+interop-tools: build/go/.built build/interop/.shared build/interop/.libraries build/interop/.built clients
 conformance-tools: build/interop/.conformance
 older-etcds: build/etcd/3.5/.built build/etcd/3.6/.built
 apps: build/apps/.built $(foreach app,bucket kubernetes helm upstream,build/apps/$(app)/.built) release
@@ -14,10 +15,11 @@ clients: $(GO_CLIENT_PROGRAMS) build/clients/go/tests $(PYTHON_BUILD)/suite buil
 releases: build-tests
 	node build/test/external/compatibility/releases/build.js
 
-build/interop/.shared: $(wildcard test/external/interop/node/*) test/external/interop/go/go.mod
+build/interop/.shared: $(wildcard test/external/interop/node/*)
 	@mkdir -p $(@D)
 	cp -R test/external/interop/node $(@D)/ && npm ci --silent --prefix $(@D)/node
-	go build -C test/external/interop/go -o $(CURDIR)/$(@D)/grpcurl github.com/fullstorydev/grpcurl/cmd/grpcurl
+	micromamba create --quiet --yes --prefix $(CURDIR)/$(@D)/grpcurl.conda --channel conda-forge grpcurl=1.9.3
+	ln -sf grpcurl.conda/bin/grpcurl $(@D)/
 	@touch $@
 
 # The pinned etcd, and the load generator of the benchmark.
@@ -32,10 +34,13 @@ build/etcd/%/.built: test/external/differential/etcd/%/go.mod test/external/diff
 	go build -C $(<D) -o $(CURDIR)/$(@D)/etcdutl go.etcd.io/etcd/etcdutl/v3
 	@touch $@
 
-build/interop/.built: $(filter-out %.ts %.java test/external/interop/package-tools/%,$(call files_below,test/external/interop)) | build/go/.built build/interop/.shared
+build/interop/.built: $(call files_below,test/external/interop/go) $(call files_below,test/external/interop/etcd) | build/go/.built
 	cd test/external/interop/go && go build -o $(CURDIR)/build/interop/client .
 	cd test/external/interop/etcd && go build -o $(CURDIR)/build/interop/etcd/etcdctl go.etcd.io/etcd/etcdctl/v3
 	ln -sf ../../go/etcd ../../go/etcdutl $(@D)/etcd/
+	@touch $@
+
+build/interop/.libraries: test/external/interop/java/pom.xml test/external/interop/python/requirements.txt
 	rm -rf $(@D)/java
 	mvn --quiet --file test/external/interop/java dependency:copy-dependencies -DoutputDirectory=$(CURDIR)/build/interop/java/lib
 	python3 -m venv --clear build/interop/venv
@@ -47,7 +52,7 @@ build/interop/.conformance: test/external/interop/go/go.mod
 	go build -C $(<D) -o $(CURDIR)/$(@D)/grpc/client google.golang.org/grpc/interop/client
 	@touch $@
 
-build/clients/java/.built: examples/retries/RepeatWrites.java $(wildcard test/external/interop/java/src/*.java) build/interop/.built
+build/clients/java/.built: examples/retries/RepeatWrites.java $(wildcard test/external/interop/java/src/*.java) build/interop/.libraries
 	rm -rf $(@D)
 	javac -Xlint:all -Werror -cp 'build/interop/java/lib/*' -d $(@D) $(filter %.java,$^)
 	@touch $@
