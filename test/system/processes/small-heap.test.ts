@@ -4,6 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { limitsFor } from '../../../src/replica/limits.js';
 import { failure, put, range, remove } from '../../api/etcd/etcd-client.js';
 import { base64, httpClient } from '../../gateway/http-client.js';
+import { itWhenExhaustive } from '../../support/exhaustive.js';
 import { hangLimitMs } from '../../support/run-settings.js';
 import { until } from '../../support/until.js';
 import { flaggedCluster, ids, type FlaggedCluster } from './flagged-cluster.js';
@@ -72,30 +73,33 @@ describe('replicas with their whole state in a heap of 96 MiB', () => {
     await cluster.client(1).deleteRange(remove('watched'));
   });
 
-  it('reject writes in time, and still overwrite keys, catch up by snapshot and restart', async () => {
-    let outcome = 'no error';
-    let attempts = 0;
-    for (; outcome === 'no error' && attempts < 1000; attempts += 1)
-      outcome = await failure(cluster.client(1).put(put(`key/${attempts}`, value)));
-    expect(outcome).to.equal('RESOURCE_EXHAUSTED etcdserver: mvcc: database space exceeded');
-    const metrics = await (await fetch(`http://${cluster.addresses[0]!}/metrics`)).text();
-    const metric = (name: string) => Number(new RegExp(`^${name} (.*)`, 'm').exec(metrics)?.[1]);
-    expect(metric('synod_quota_bytes') - metric('synod_quota_used_bytes')).to.be.within(0, 101_000);
-    expect(metric('synod_no_space_alarm')).to.equal(1);
-    const { deleted } = await cluster.client(1).deleteRange(remove('key/2', 'key/4'));
+  itWhenExhaustive(
+    'reject writes in time, and still overwrite keys, catch up by snapshot and restart',
+    async () => {
+      let outcome = 'no error';
+      let attempts = 0;
+      for (; outcome === 'no error' && attempts < 1000; attempts += 1)
+        outcome = await failure(cluster.client(1).put(put(`key/${attempts}`, value)));
+      expect(outcome).to.equal('RESOURCE_EXHAUSTED etcdserver: mvcc: database space exceeded');
+      const metrics = await (await fetch(`http://${cluster.addresses[0]!}/metrics`)).text();
+      const metric = (name: string) => Number(new RegExp(`^${name} (.*)`, 'm').exec(metrics)?.[1]);
+      expect(metric('synod_quota_bytes') - metric('synod_quota_used_bytes')).to.be.within(0, 101_000);
+      expect(metric('synod_no_space_alarm')).to.equal(1);
+      const { deleted } = await cluster.client(1).deleteRange(remove('key/2', 'key/4'));
 
-    // The history fills, and the log passes the absent replica.
-    await cluster.kill([3]);
-    await cluster.client(1).range(range('any'));
-    for (let count = 0; count < 1000; count += 1) await cluster.client(1).put(put('key/0', value));
-    await cluster.start([3]);
-    expect(cluster.logOf(3)).to.include('snapshot-installed');
+      // The history fills, and the log passes the absent replica.
+      await cluster.kill([3]);
+      await cluster.client(1).range(range('any'));
+      for (let count = 0; count < 1000; count += 1) await cluster.client(1).put(put('key/0', value));
+      await cluster.start([3]);
+      expect(cluster.logOf(3)).to.include('snapshot-installed');
 
-    await cluster.kill();
-    await cluster.start();
-    for (const id of ids) {
-      const { count } = await cluster.client(id).range(range('key/', 'key0'));
-      expect(count).to.equal(BigInt(attempts - 1) - deleted);
-    }
-  });
+      await cluster.kill();
+      await cluster.start();
+      for (const id of ids) {
+        const { count } = await cluster.client(id).range(range('key/', 'key0'));
+        expect(count).to.equal(BigInt(attempts - 1) - deleted);
+      }
+    },
+  );
 });

@@ -53,7 +53,7 @@ describe('the clients of all languages', () => {
     });
   }
 
-  /** Each case starts four programs and a cluster, so the short form has only the everyday troubles. */
+  /** Each case starts four programs and a cluster, so the short form has only the most common trouble. */
   function trouble(title: string, strike: () => Promise<void>): void {
     if (isExhaustive) everydayTrouble(title, strike);
   }
@@ -80,7 +80,7 @@ describe('the clients of all languages', () => {
     }
   }
 
-  everydayTrouble('despite kills', async () => {
+  trouble('despite kills', async () => {
     await killEachMember(await site.addStore('synod', 3));
   });
 

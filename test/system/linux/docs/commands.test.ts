@@ -45,7 +45,7 @@ describe('the commands in the documentation', () => {
   const withCommands = pages
     .filter((page) => !developerPages.includes(page) || developerPagesOfRun.includes(page))
     .filter((page) => !Object.values(continuations).flat().includes(page))
-    .map((first) => [first, continuations[first] ?? []].flat())
+    .map((first) => [first, ...(isExhaustive ? (continuations[first] ?? []) : [])])
     .map((series) => ({ series, steps: series.flatMap((page) => stepsOf(commandsOf(page), rules[page])) }))
     .filter(({ steps }) => steps.length > 0);
   // The short form always runs what a new user begins with, and one other series.
