@@ -156,7 +156,7 @@ export const rules: Readonly<Record<string, readonly Rule[]>> = {
   ],
   'docs/internals/simulation.md': [shortSim, { command: 'sim --totals', mention: true }],
   'docs/internals/testing.md': [
-    { command: /^make test TEST=|mocha/, replace: { '**': 'acceptor*' }, prints: /[1-9]\d* pass(ed|ing)/ },
+    { command: /make test TEST=|mocha/, replace: { '**': 'acceptor*' }, prints: /[1-9]\d* pass(ed|ing)/ },
     { command: /^make test-(all|machines)/, notRun: 'the nightly workflow consists of these' },
     { command: 'make stress', notRun: 'a seed takes minutes; system/stress/stress.real runs a short one' },
     {
