@@ -27,7 +27,7 @@ export type TrailEvent = 'refusal' | 'failed-login' | 'download';
 const periodMs = 10_000;
 /** Of each type, so that a flood of refusals hides no download. */
 const eventsPerPeriod = 100;
-const searchLimits = { waiting: 16, ms: 6000 } as const;
+const searchLimits = { waiting: 16, ms: 6000, pollMs: 20 } as const;
 
 export class Trail {
   readonly recorder: Recorder;
@@ -104,6 +104,12 @@ export class Trail {
       if (clock.now() >= endMs) throw busy();
       this.recorder.passQuietSlots();
       await this.writer.flush();
+      // The records that wait for a slow disk would look like a gap.
+      while (this.writer.isSlow) {
+        if (clock.now() >= endMs) throw busy();
+        await clock.sleep(searchLimits.pollMs);
+        await this.writer.flush();
+      }
       return run({ ...this.writer.written, presentRevision, disk, clock });
     });
     this.#lastSearch = search.catch(() => undefined).then(() => (this.#searchCount -= 1));

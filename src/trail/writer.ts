@@ -140,6 +140,11 @@ export class TrailWriter {
     return this.#options.clock.now() - this.#displacedMs < displacementNoticeMs;
   }
 
+  /** Whether `flush` and `sync` have stopped waiting for a disk that still works. */
+  get isSlow(): boolean {
+    return this.#isLate && !this.isFailing;
+  }
+
   /** Whether `flush` and `sync` have stopped waiting, or lines are dropped. */
   get isBehind(): boolean {
     return this.#isLate || this.#hasFailed || (this.#isOverflowing && this.#queuedBytes > 0);

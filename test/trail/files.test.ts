@@ -151,6 +151,17 @@ describe('the files of a trail', () => {
     expect(member.trail.writer.gaps.get('overflow')).to.equal(1);
   });
 
+  for (const wasLate of [false, true])
+    it(`show a search no gap while the disk is only slow${wasLate ? ', and a snapshot has stopped waiting' : ''}`, async () => {
+      const member = await Member.start();
+      await putEach(member, 1);
+      member.clock.timer(3000, hang(member));
+      member.apply([put('late')]);
+      if (wasLate) await member.snapshot();
+      const { changes, gaps } = await member.search('late');
+      expect([changes.length, gaps]).to.deep.equal([1, []]);
+    });
+
   it('declare a gap after a crash if a snapshot could not wait for them', async () => {
     const member = await Member.start();
     await putEach(member, 2);
