@@ -118,7 +118,13 @@ async function writeChunk({ path, text }) {
 
 async function writeWhole() {
   const options = { ...asScript, outfile, metafile: true, plugins: [...plugins, modules(withConstants)] };
-  const { metafile, outputFiles } = await build({ ...common, ...options });
+  // V8 keeps the source in memory. Short lines keep the location of an internal error useful.
+  const { metafile, outputFiles } = await build({
+    ...common,
+    ...options,
+    minifyWhitespace: true,
+    lineLimit: 200,
+  });
   await writeScript(outfile, outputFiles[0].text);
   await writeFile(`${outdir}/LICENSES.txt`, await licensesOf(metafile));
 }
@@ -135,12 +141,29 @@ async function writeChunks() {
   });
   await mkdir(chunkFolder);
   await Promise.all(outputFiles.map(writeChunk));
-  const trial = ['get', 'key', '--endpoints', 'unix:/dev/null/no-socket', '--timeout', '100ms', '--json'];
-  await writeFile(trialPathOf(outfile), [firstChunk, ...trial].join('\n'));
+}
+
+/** Both trials end at a socket that cannot exist, so a build needs no network and leaves no data. */
+async function writeTrials() {
+  const nowhere = 'unix:/dev/null/no-socket';
+  const client = ['get', 'key', '--endpoints', nowhere, '--timeout', '100ms', '--json'];
+  const server = [
+    'serve',
+    '--id',
+    '1',
+    '--peers',
+    `1=${nowhere}-for-peers`,
+    '--listen',
+    nowhere,
+    '--in-memory',
+  ];
+  await writeFile(trialPathOf(`${chunkFolder}/${firstChunk}`), client.join('\n'));
+  await writeFile(trialPathOf(outfile), server.join('\n'));
 }
 
 await rm(chunkFolder, { recursive: true, force: true });
 await Promise.all([writeWhole(), hasChunks && writeChunks()]);
+if (hasChunks) await writeTrials();
 writeCodeCache(resolve(outfile));
 
 /** A server runs faster from one script, and must not need further files after its installation was replaced. */

@@ -40,9 +40,9 @@ function cachedCode(path: string, source: Buffer): Buffer | undefined {
 /** Stores the bytecode of a bundle beside it and each of its chunks. */
 export function writeCodeCache(path: string): void {
   const folder = chunkFolderOf(path);
-  const tried = existsSync(trialPathOf(path)) ? runTrial(path) : [];
-  const others = globSync('*.cjs', { cwd: folder }).filter((name) => !tried.includes(name));
-  for (const chunk of [path, ...others.map((name) => join(folder, name))]) {
+  const scripts = [path, ...globSync('*.cjs', { cwd: folder }).map((name) => join(folder, name))];
+  const tried = scripts.flatMap((first) => (existsSync(trialPathOf(first)) ? runTrial(path, first) : []));
+  for (const chunk of scripts.filter((script) => !tried.includes(script))) {
     setV8Flag('--no-lazy');
     const script = new vm.Script(readFileSync(chunk, 'latin1'), { filename: chunk });
     // The cache records the flags, which must be those of the processes that load it.
@@ -58,22 +58,22 @@ function writeCacheOf(path: string, script: Script): void {
   writeFileSync(cachePathOf(path), Buffer.concat([checksum, code]));
 }
 
-/** This file holds the name of the first chunk and the arguments of a typical short run, one in each line. */
-export const trialPathOf = (path: string): string => join(chunkFolderOf(path), 'trial.txt');
+/** This file holds the arguments of a typical short run that begins with the script, one in each line. */
+export const trialPathOf = (script: string): string => `${script}.trial`;
 
 /**
- * Returns the names of the chunks that the trial has loaded. Their caches hold only the functions that it has called, because loading
- * the others would take longer than compiling the few that a run needs.
+ * Returns the scripts that the trial has loaded. Their caches hold only the functions that it has called, because loading the others
+ * would take longer than compiling the few that a run needs, and a server would keep them in memory.
  */
-function runTrial(path: string): string[] {
-  const words = readFileSync(trialPathOf(path), 'utf8').split('\n');
+function runTrial(path: string, first: string): string[] {
+  const words = readFileSync(trialPathOf(first), 'utf8').split('\n');
   const script = `(await import(${JSON.stringify(import.meta.url)})).runAsTrial(...process.argv.splice(1, 2, ''))`;
   const { error, output } = process
     .getBuiltinModule('node:child_process')
-    .spawnSync(process.execPath, ['--input-type=module', '--eval', script, path, ...words], {
+    .spawnSync(process.execPath, ['--input-type=module', '--eval', script, path, first, ...words], {
       // The variables of Synod could lead the trial to a real cluster.
       env: Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('SYNOD_'))),
-      stdio: ['ignore', 'ignore', 'inherit', 'pipe'],
+      stdio: ['ignore', 'ignore', 'ignore', 'pipe'],
       encoding: 'utf8',
     });
   if (error !== undefined) throw error;
@@ -81,15 +81,14 @@ function runTrial(path: string): string[] {
 }
 
 /** Runs in the process of `runTrial`. */
-export function runAsTrial(path: string, firstChunk: string): void {
-  runBundle(pathToFileURL(path), firstChunk, (absolute) => {
-    const name = basename(absolute);
+export function runAsTrial(path: string, first: string): void {
+  runBundle(pathToFileURL(path), first === path ? undefined : basename(first), (absolute) => {
     // The cache records this path, which must stay relative for a release.
-    const filename = join(chunkFolderOf(path), name);
+    const filename = join(dirname(first), basename(absolute));
     const script = new vm.Script(readFileSync(filename, 'latin1'), { filename });
     process.once('exit', () => {
       writeCacheOf(filename, script);
-      writeFileSync(3, `${name}\n`);
+      writeFileSync(3, `${filename}\n`);
     });
     return script;
   });

@@ -91,13 +91,20 @@ describe('The bundled command', () => {
   }
 
   it('has no second copy of the server', () => {
-    const sizes = readdirSync(chunkFolder).map((name) => statSync(join(chunkFolder, name)).size);
-    expect(sum(sizes)).to.be.below(wholeBytes() / 3);
+    const chunks = readdirSync(chunkFolder).filter((name) => name.endsWith('.cjs'));
+    const sizes = chunks.map((name) => statSync(join(chunkFolder, name)).size);
+    expect(sum(sizes)).to.be.below(statSync(`${chunkFolder}.cjs`).size / 3);
   });
 
   it('has the bytecode of a trial that gets as far as a call', () => {
-    const [, ...words] = readFileSync(join(chunkFolder, 'trial.txt'), 'utf8').split('\n');
+    const words = readFileSync(join(chunkFolder, 'main.cjs.trial'), 'utf8').split('\n');
     expect(runReported(words).text).to.include('"kind":"timed-out"');
+  });
+
+  it('has only the bytecode of a server that gets as far as its listener', () => {
+    const words = readFileSync(`${chunkFolder}.cjs.trial`, 'utf8').split('\n');
+    expect(runReported(words).text).to.include('cannot listen on unix:');
+    expect(statSync(`${chunkFolder}.cjs.cache`).size).to.be.within(2_000_000, 6_000_000);
   });
 
   for (const words of ['serve', 'etcd', 'viewd', 'dev'])
