@@ -15,6 +15,7 @@ import { LoadClassifier, loadSampler } from './load.js';
 import { memoryLimitBytes, usableHeapBytes } from './memory.js';
 import { freeMemoryAbove } from './memory-pressure.js';
 import { hasNodeFlag } from './process-defaults.js';
+import { checkPeriodically } from './process-sleep.js';
 import { isTestedLine, setV8Flag } from './v8-flags.js';
 import { freeYoungBuffers } from './young-buffers.js';
 
@@ -74,9 +75,10 @@ class MemoryPolicy {
     return this.#checksUntilCollected > 0;
   }
 
-  check(): void {
+  /** @param intervals since the last check */
+  check(intervals: number): void {
     const load = this.#load.add(this.#sampleLoad(), this.isCollecting);
-    this.#checksUntilTight = load === 'heavy' ? relaxedChecks : this.#checksUntilTight - 1;
+    this.#checksUntilTight = load === 'heavy' ? relaxedChecks : this.#checksUntilTight - intervals;
     const isRelaxed = this.#checksUntilTight > 0;
     this.#limitYoungGeneration(this.#checksUntilTight > startingChecks);
     if (this.isCollecting) this.#awaitCollection();
@@ -125,5 +127,5 @@ export function manageMemory(checkIntervalMs = defaultCheckIntervalMs): void {
   freeYoungBuffers(() => {
     if (!hasSmallHeap && !policy.isCollecting) keepFreedMemory();
   });
-  setInterval(() => policy.check(), checkIntervalMs).unref();
+  checkPeriodically(checkIntervalMs, (sleptMs) => policy.check(1 + Math.round(sleptMs / checkIntervalMs)));
 }

@@ -6,6 +6,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { returnFreedMemory } from './allocator.js';
 import { collectAll } from './collector.js';
+import { checkPeriodically } from './process-sleep.js';
 
 const statusPath = '/proc/self/status';
 const checkIntervalMs = 50;
@@ -29,7 +30,7 @@ export function freeMemoryAbove(thresholdBytes: number): void {
   let lowestBytes = 0;
   let nextMs = 0;
   const stepBytes = Math.min(growthLimitBytes, thresholdBytes / 8);
-  setInterval(() => {
+  checkPeriodically(checkIntervalMs, () => {
     const bytes = anonymousBytes() ?? lowestBytes;
     lowestBytes = Math.min(lowestBytes, bytes);
     const startMs = performance.now();
@@ -38,5 +39,5 @@ export function freeMemoryAbove(thresholdBytes: number): void {
     returnFreedMemory();
     lowestBytes = anonymousBytes() ?? bytes;
     nextMs = performance.now() + pauseFactor * (performance.now() - startMs);
-  }, checkIntervalMs).unref();
+  });
 }

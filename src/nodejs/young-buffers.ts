@@ -5,6 +5,7 @@
  */
 import { getHeapStatistics } from 'node:v8';
 import { collectYoung } from './collector.js';
+import { processSleep } from './process-sleep.js';
 
 const growthLimitBytes = 8 * 2 ** 20;
 /** With less growth than this, each check comes twice as late as the one before. */
@@ -28,7 +29,7 @@ export function freeYoungBuffers(beforeCollection: () => void): void {
       beforeCollection();
       collectYoung();
     }
-    setTimeout(check, intervalMs).unref();
+    processSleep.timer(intervalMs, check);
   };
   check();
 }

@@ -41,6 +41,7 @@ export class LifeCycle {
     const { run, leaseExpiry, membership, helloProtocol, snapshots, engine, trail } = this.parts;
     const { directory } = this.parts.settings;
     run.beginClosing();
+    this.parts.sleep.wake();
     leaseExpiry.close();
     membership.close();
     helloProtocol.close();
@@ -62,10 +63,24 @@ export class LifeCycle {
     const isServing = this.parts.participation.participates;
     this.parts.leaseExpiry.start();
     this.parts.membership.start();
+    void this.#sleepWhenIdle();
     void firstRevision.run(isServing, closing);
     this.parts.upgrade.run().catch(this.parts.run.fail);
     countNewQuotas({ settings, state, log, isActing: () => acting() === registry.me, closing });
     void maintainLimits({ settings, state, registry, helloProtocol, log, isServing, precedence, closing });
+  }
+
+  /** Shards have work that the engine does not see. Leases need no rule, because the reads of their clock count as work. */
+  async #sleepWhenIdle(): Promise<void> {
+    const { sleep, helloProtocol, engine, readiness, registry, settings, group, run } = this.parts;
+    while (!run.closing.aborted) {
+      await helloProtocol.nextRound();
+      const hasShards = group.sharding !== undefined;
+      // One missed Hello ends the sleep, so that the checks of health run again before the contact counts as lost.
+      const reachesAll =
+        registry.activeReplicas(1.5 * settings.helloIntervalMs).length > registry.peers.length;
+      sleep.onRound(engine.isSettled === true && reachesAll && !hasShards && readiness.serving);
+    }
   }
 
   /** Ends agreement and storage, but not the hello protocol. */

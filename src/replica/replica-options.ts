@@ -8,6 +8,7 @@ import type { PeerUrlSettings } from '../replicated-log/peer-urls.js';
 import type { Clock } from '../runtime/clock.js';
 import type { Logger } from '../runtime/logger.js';
 import type { Random } from '../runtime/random.js';
+import type { Sleep } from '../runtime/sleep.js';
 import type { SliceLimits } from '../runtime/time-slices.js';
 import type { TrailSettings } from '../trail/trail.js';
 import type { DataDirectory } from './directory/data-directory.js';
@@ -67,6 +68,8 @@ interface Environment {
   /** Of the machine or container. Default: no limit. */
   readonly memoryBytes?: number | undefined;
   readonly clock: Clock;
+  /** Lets other periodic work sleep with the replica. Default: one of its own. */
+  readonly sleep?: Sleep | undefined;
   /** Only for the trail. Without it, the batches of this replica name no authors. */
   readonly unixTimeMs?: () => number;
   readonly random: Random;

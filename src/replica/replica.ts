@@ -32,6 +32,7 @@ import { wire, type Parts } from './wiring.js';
 export class Replica<Opened extends Engine = Engine> {
   readonly engine: Opened;
   readonly registry: Parts['registry'];
+  readonly sleep: Parts['sleep'];
   readonly frontend: Parts['frontend'];
   readonly queue: Parts['frontend']['queue'];
   readonly phase: Parts['phase'];
@@ -70,6 +71,7 @@ export class Replica<Opened extends Engine = Engine> {
   private constructor(parts: Parts<Opened>) {
     this.engine = parts.engine;
     this.registry = parts.registry;
+    this.sleep = parts.sleep;
     this.frontend = parts.frontend;
     this.queue = parts.frontend.queue;
     this.phase = parts.phase;

@@ -1,6 +1,7 @@
 import type { CancelSignal } from '../runtime/cancellation.js';
 import type { Listeners } from '../runtime/events.js';
 import type { MemoryPlan } from '../runtime/memory-plan.js';
+import type { PeriodicClock } from '../runtime/sleep.js';
 import type { Administration, Login } from '../state/administration.js';
 import type { RequestLimits } from '../state/limits.js';
 import type { LeaseId } from '../state/mvcc/version.js';
@@ -101,6 +102,7 @@ export interface VotingBackend extends ServiceBackend {
   /** Undefined unless the replica keeps one. */
   readonly trail: Trail | undefined;
   readonly phase: UpgradePhase;
+  readonly sleep: PeriodicClock;
   readonly space: Space & { readonly limits: ClusterLimits };
   readonly group: LocalGroup;
   readonly diskHealth: Pick<DiskHealth, 'isHanging' | 'waitMs'>;

@@ -12,6 +12,7 @@ import { VoteGuard } from '../replicated-log/vote-guard.js';
 import { shareable } from '../runtime/abort.js';
 import { Listeners } from '../runtime/events.js';
 import { ignore } from '../runtime/logger.js';
+import { Sleep } from '../runtime/sleep.js';
 import { isClosed } from '../state/administration.js';
 import { encodeCommand } from '../state/parts/command.js';
 import { utf8Of } from '../state/codec/write-decoder.js';
@@ -60,6 +61,7 @@ interface Agreement<Opened extends Engine = Engine> extends Foundation {
   readonly settings: ReplicaSettings;
   readonly engineName: EngineName;
   readonly run: RunState;
+  readonly sleep: Sleep;
   readonly view: () => ReadView;
   readonly membershipStore: MembershipStore | undefined;
   readonly diskHealth: DiskHealth;
@@ -111,6 +113,7 @@ export function wire<Link extends object, Recovered extends RecoveredEngine, Ope
     links,
     clock: options.clock,
     intervalMs: options.helloIntervalMs,
+    sleep: agreement.sleep,
     recordPeer: async (peer, incarnation) => membershipStore?.recordPeer(peer, incarnation),
     ownHello: () => helloOf(parts),
     standingOf: (peer, hello) => parts.phase.standingOf(peer, hello),
@@ -134,6 +137,7 @@ function wireAgreement<Link extends object, Recovered extends RecoveredEngine, O
   const diskQueueBytes = settings.overrides?.diskQueueBytes ?? memoryPlan.bytesFor('diskQueue');
   const diskHealth = new DiskHealth(settings, registry, diskQueueBytes);
   const voteGuard = new VoteGuard();
+  const sleep = settings.sleep ?? new Sleep(settings.clock);
   const snapshotRequired = new Listeners<[ReplicaId, Slot]>();
   const engine = settings.engine.open({
     registry,
@@ -145,6 +149,7 @@ function wireAgreement<Link extends object, Recovered extends RecoveredEngine, O
     mayReportVotes: () => state.version.reportsVotes && isSettled(state.membership),
     mayClaimSlots: () => state.version.ownsSlots,
     clock: settings.clock,
+    sleep,
     random: settings.random,
     roundTimeoutMs: settings.roundTimeoutMs,
     electionTimeoutMs: settings.electionTimeoutMs,
@@ -168,6 +173,7 @@ function wireAgreement<Link extends object, Recovered extends RecoveredEngine, O
     settings,
     engineName,
     run,
+    sleep,
     view,
     membershipStore,
     diskHealth,
@@ -468,6 +474,7 @@ const newReadProbe = ({ settings, run, engine, participation }: Core): ReadProbe
   new ReadProbe({
     readBarrier: (signal) => engine.log.readBarrier(signal),
     isDue: participation.participates,
+    settledSlot: () => (engine.isSettled === true ? engine.log.applied : undefined),
     electionTimeoutMs: settings.electionTimeoutMs,
     clock: settings.clock,
     closing: shareable(run.closing),

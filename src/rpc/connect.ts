@@ -1,6 +1,7 @@
 import { ChannelCredentials, credentials, type experimental } from '@grpc/grpc-js';
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
+import { checkPeriodically } from '../nodejs/process-sleep.js';
 import type { Clock } from '../runtime/clock.js';
 import { Patience, patienceLimitMs } from '../runtime/patience.js';
 import { secureSocket, type ConnectionTls } from '../tls/connect.js';
@@ -155,9 +156,9 @@ export class SilenceDetector {
   }
 
   /** Returns whether the connection has failed. To be called every `silenceCheckMs`. */
-  check({ bytesRead, bytesWritten }: Traffic): boolean {
+  check({ bytesRead, bytesWritten }: Traffic, sleptMs = 0): boolean {
     const nowMs = this.clock.now();
-    this.patience.observeDelay(nowMs - this.#checkedMs - silenceCheckMs);
+    this.patience.observeDelay(nowMs - this.#checkedMs - silenceCheckMs - sleptMs);
     this.#checkedMs = nowMs;
     if (bytesRead > this.#answered.bytesRead || bytesWritten === this.#answered.bytesWritten) {
       // The first silent check may have come just after the request.
@@ -179,30 +180,30 @@ export class SilenceDetector {
   }
 }
 
-const connectionChecks = new Set<() => void>();
-let checkTimer: NodeJS.Timeout | undefined;
+const connectionChecks = new Set<(sleptMs: number) => void>();
+let stopChecks: (() => void) | undefined;
 
 /** Calls `check` every `silenceCheckMs` until the socket closes. All connections share one timer, so an idle process wakes up once. */
-export function checkRegularly(socket: Duplex, check: () => void): void {
+export function checkRegularly(socket: Duplex, check: (sleptMs: number) => void): void {
   if (socket.destroyed) return;
   connectionChecks.add(check);
-  checkTimer ??= setInterval(() => {
-    for (const each of connectionChecks) each();
-  }, silenceCheckMs).unref();
+  stopChecks ??= checkPeriodically(silenceCheckMs, (sleptMs) => {
+    for (const each of connectionChecks) each(sleptMs);
+  });
   socket.once('close', () => {
     connectionChecks.delete(check);
     if (connectionChecks.size > 0) return;
-    clearInterval(checkTimer);
-    checkTimer = undefined;
+    stopChecks?.();
+    stopChecks = undefined;
   });
 }
 
 function endWhenSilent(socket: Socket, detector: SilenceDetector): void {
   // The shared timer can fire at once, which must not shorten the time for the handshake.
-  let isNew = checkTimer !== undefined;
-  checkRegularly(socket, () => {
+  let isNew = stopChecks !== undefined;
+  checkRegularly(socket, (sleptMs) => {
     readDuringWrite(socket);
-    if (detector.check(isNew ? noTraffic : socket)) socket.destroy();
+    if (detector.check(isNew ? noTraffic : socket, sleptMs)) socket.destroy();
     isNew = false;
   });
 }

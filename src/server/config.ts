@@ -94,6 +94,7 @@ export interface ReplicaConfig extends NodeConfig {
   readonly backups: Required<BackupOptions> | undefined;
   readonly trail?: TrailOptions | undefined;
   readonly compaction?: CompactionPolicy | undefined;
+  readonly sleep?: ReplicaSettings['sleep'];
   readonly quotaBytes: number;
   readonly keepsHistory: boolean;
   readonly requests: RequestLimits;

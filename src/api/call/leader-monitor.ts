@@ -1,6 +1,7 @@
 import type { ServiceBackend } from '../../replica/service-backend.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
-import type { Clock, Timer } from '../../runtime/clock.js';
+import type { Timer } from '../../runtime/clock.js';
+import type { PeriodicClock } from '../../runtime/sleep.js';
 import { noLeader } from './errors.js';
 
 /** Open streams tolerate this long without a leader, as in etcd, because a client such as Kubernetes then lists all keys again. */
@@ -17,7 +18,7 @@ export class LeaderMonitor {
 
   constructor(
     private readonly backend: Pick<ServiceBackend, 'hasLeader' | 'electionTimeoutMs'>,
-    private readonly clock: Clock,
+    private readonly clock: PeriodicClock,
     toleratedTimeouts?: number,
   ) {
     this.#toleratedTimeouts =

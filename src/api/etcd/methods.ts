@@ -68,7 +68,7 @@ export function etcdMethods(
 ): Method[] {
   const common = {
     receiveLimitBytes: (settings.maxRequestBytes ?? defaultRequestLimits.bytes) + messageMarginBytes,
-    leader: new LeaderMonitor(replica, settings.clock, settings.toleratedTimeouts),
+    leader: new LeaderMonitor(replica, replica.sleep, settings.toleratedTimeouts),
     toError: toEtcdError,
   };
   const traits: Traits = { ...common, permission: 'keys', isPatient: true };

@@ -3,6 +3,7 @@ import { formatAddress, isLoopback } from '../../rpc/address.js';
 import type { Logger } from '../../runtime/logger.js';
 import type { ReplicaConfig } from '../../server/config.js';
 import { version } from '../../bootstrap/defaults.js';
+import { processSleep } from '../../nodejs/process-sleep.js';
 import { runReplica } from '../../server/start-replica.js';
 import { exitCodes, wrongUsage, type ExitCode } from '../errors.js';
 import { logLevels } from '../flags.js';
@@ -102,7 +103,8 @@ export async function etcdCommand(
   const start: ServerDefinition['start'] = async (onFailure) => {
     logDifferences(settings, config, logger);
     await waitForCertificates(config, logger);
-    const server = await runReplica({ ...(await afterForce(settings, config, logger)), logger, onFailure });
+    const forced = await afterForce(settings, config, logger);
+    const server = await runReplica({ ...forced, logger, onFailure, sleep: processSleep });
     const notice = `member ${name} is replica ${server.id}, and stores its state in ${config.dataDirectory}`;
     const line = replicaLine(server.id, process.pid, server.address);
     return { server, notice, line, readiness: replicaReadiness(server) };

@@ -1,3 +1,4 @@
+import { processSleep } from '../../nodejs/process-sleep.js';
 import type { EngineName } from '../../replica/engine/engine.js';
 import { formatAddress, isWildcard, parseAddress, type Address } from '../../rpc/address.js';
 import { clientAddressOf, peerAddressOf, reachableAddress } from '../../server/addresses.js';
@@ -179,7 +180,14 @@ function replicaServer(
     logger,
     start: async (onFailure) => {
       await waitForCertificates(config, logger);
-      const server = await runReplica({ ...config, settings, logger, onFailure, onPeerSocket });
+      const server = await runReplica({
+        ...config,
+        settings,
+        logger,
+        onFailure,
+        onPeerSocket,
+        sleep: processSleep,
+      });
       return {
         server,
         notice:
@@ -202,7 +210,7 @@ function seatServer(config: ReplicaConfig, flags: ServeFlags, terminal: Terminal
     logger,
     start: async (onFailure, onWaiting) => {
       await waitForCertificates(config, logger);
-      const start = new SeatStart({ ...config, logger, onFailure }, seat, (waiting) =>
+      const start = new SeatStart({ ...config, logger, onFailure, sleep: processSleep }, seat, (waiting) =>
         onWaiting(waitingReadiness(waiting)),
       );
       const server = await start.run();

@@ -24,6 +24,7 @@ import { encodeBatch } from '../../replicated-log/wire.js';
 import type { CancelSignal } from '../../runtime/cancellation.js';
 import type { Clock, Timer } from '../../runtime/clock.js';
 import type { Trace } from '../../runtime/events.js';
+import type { Sleep } from '../../runtime/sleep.js';
 import type { SliceLimits } from '../../runtime/time-slices.js';
 import { maxInflightBatches } from './batch-pace.js';
 import type { OmnipaxosPeer } from './peer.js';
@@ -34,6 +35,8 @@ export interface OmnipaxosLogOptions<Result> {
   readonly peer: OmnipaxosPeer;
   readonly stateMachine: StateMachine<Result>;
   readonly clock: Clock;
+  /** Each request wakes it. */
+  readonly sleep?: Sleep | undefined;
   /** The last slot covered by the state machine's snapshot; default: none. */
   readonly recoveredThrough?: Slot;
   /** Called when a peer has truncated entries below `floor` that are missing here, so that a snapshot is needed. */
@@ -68,6 +71,7 @@ export class OmnipaxosLog<Result> implements ReplicatedLog<Result> {
   readonly #inflight = new InflightBatches<Result>();
   readonly #batches: BatchFactory;
   readonly #clock: Clock;
+  readonly #sleep: Sleep | undefined;
   readonly #loop: ApplyLoop<Result>;
   readonly #barrier: ReadBarrier;
   readonly #submissions: Submissions;
@@ -91,6 +95,7 @@ export class OmnipaxosLog<Result> implements ReplicatedLog<Result> {
     this.#onPeerCompacted = onPeerCompacted;
     this.#trace = trace;
     this.#clock = clock;
+    this.#sleep = options.sleep;
     this.#batches = new BatchFactory(peer.registry, options.batchTime);
     this.#loop = new ApplyLoop({
       registry: peer.registry,
@@ -146,6 +151,7 @@ export class OmnipaxosLog<Result> implements ReplicatedLog<Result> {
   }
 
   propose(proposed: ProposedCommand): Promise<Result> {
+    this.#sleep?.wake();
     const refusal = this.#refusal();
     if (refusal !== undefined) return Promise.reject(new LogError(refusal));
     const result = submit(this.#queue, proposed, () => this.#trace?.('reply-settled', {}));
@@ -159,6 +165,7 @@ export class OmnipaxosLog<Result> implements ReplicatedLog<Result> {
   }
 
   readBarrier(signal: CancelSignal): Promise<void> {
+    this.#sleep?.wake();
     return this.#barrier.wait(signal);
   }
 

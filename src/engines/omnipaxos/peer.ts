@@ -8,6 +8,7 @@ import type { Clock } from '../../runtime/clock.js';
 import { crashProcess } from '../../runtime/errors.js';
 import { Listeners, type Trace } from '../../runtime/events.js';
 import type { Random } from '../../runtime/random.js';
+import type { Sleep } from '../../runtime/sleep.js';
 import type { Journal } from '../../storage/journal.js';
 import { emptyLog } from './accepted-log.js';
 import { PeerConnections } from './connections.js';
@@ -45,6 +46,8 @@ export interface OmnipaxosPeerOptions {
   /** While it returns true, followers may decide before their leader (R28). Default: never. */
   readonly mayReportVotes?: (() => boolean) | undefined;
   readonly clock: Clock;
+  /** The peer wakes it for anything but a prompt heartbeat. Default: the peer never sleeps. */
+  readonly sleep?: Sleep | undefined;
   readonly random: Random;
   readonly electionTimeoutMs: number;
   /** How long an opened stream may stay without an answer before it is closed. */
@@ -96,6 +99,7 @@ export class OmnipaxosPeer {
   readonly #mayPropose: () => boolean;
   readonly #mayReportVotes: (() => boolean) | undefined;
   readonly #votingAllowed: Promise<void>;
+  readonly #sleep: Sleep | undefined;
   readonly #ticker: Ticker;
   readonly #rounds: Rounds;
   readonly #judge: Judge;
@@ -112,6 +116,7 @@ export class OmnipaxosPeer {
   #reportedDecidedEnd: Slot;
   #durablyDecidedEnd: Slot;
   #pendingFloor: Slot | undefined;
+  #wasLastRoundWhole = false;
   #closed = false;
 
   constructor(options: OmnipaxosPeerOptions) {
@@ -123,6 +128,7 @@ export class OmnipaxosPeer {
     this.#votingAllowed = voteGuard.votingAllowed;
     this.#mayPropose = options.mayPropose ?? (() => true);
     this.#mayReportVotes = options.mayReportVotes;
+    this.#sleep = options.sleep;
     this.#trace = trace;
     this.#onFatalError = options.onFatalError ?? crashProcess;
     this.#unapplied = new Map(recovered?.unapplied);
@@ -179,6 +185,7 @@ export class OmnipaxosPeer {
     });
     this.#ticker = new Ticker({
       clock,
+      sleep: options.sleep,
       random: options.random,
       intervalMs: options.electionTimeoutMs,
       tick: (stallMs) => this.#tick(stallMs),
@@ -241,6 +248,7 @@ export class OmnipaxosPeer {
   }
 
   takeOver(): void {
+    this.#sleep?.wake();
     this.#run(() => this.#core.takeOver());
   }
 
@@ -316,6 +324,11 @@ export class OmnipaxosPeer {
       heartbeats: this.#core.election.lateHeartbeats,
       longestStallMs: this.#ticker.longestStallMs,
     };
+  }
+
+  /** Whether there is a leader, all peers have responded in time, and every entry is decided. */
+  get isSettled(): boolean {
+    return this.#wasLastRoundWhole && this.#core.hasLeader && this.decidedEnd === this.acceptedEnd;
   }
 
   /** The voters that a prompt majority finds slow. */
@@ -412,11 +425,14 @@ export class OmnipaxosPeer {
   }
 
   #connected(peer: ReplicaId): void {
+    this.#sleep?.wake();
     this.#rounds.onConnected(peer);
     this.#run(() => this.#core.connected(peer));
   }
 
   #disconnected(peer: ReplicaId): void {
+    this.#wasLastRoundWhole = false;
+    this.#sleep?.wake();
     // The core asks the excused peers now, as it asks one that connects.
     for (const excused of this.#core.excusedPeers) this.#rounds.onConnected(excused);
     this.#rounds.onDisconnected(peer);
@@ -430,6 +446,7 @@ export class OmnipaxosPeer {
     const problem = messageProblem(this.#checks, peer, message);
     if (problem !== undefined) throw this.registry.refuse('garbled', `${message.kind}: ${problem}`, peer);
     if (message.kind === 'heartbeat') this.#rounds.onHeartbeat(peer, message.round);
+    else if (message.kind !== 'heartbeat-request') this.#sleep?.wake();
     this.#rounds.onMessage(peer);
     this.#judge.onMessage(peer, message);
     if (this.#trace !== undefined) traceReceived(this.#trace, message);
@@ -442,11 +459,15 @@ export class OmnipaxosPeer {
   /** Counts an election timeout. @param stallMs how late it is */
   #tick(stallMs: number): void {
     this.registry.patience.observeDelay(stallMs);
+    this.#wasLastRoundWhole = this.registry.peers.every(
+      (peer) => this.#core.isConnected(peer) && !this.#rounds.isAwaiting(peer),
+    );
     if (this.#judge.tick(stallMs)) this.#ticker.soon((delayMs) => this.#judge.onProbeTime(delayMs));
     this.#advanceRound(this.#core.isLeaderGone);
     if (this.#judge.verdict() === 'claim') this.takeOver();
     this.#recordDecided();
     this.#onTick.emit();
+    if (!this.isSettled) this.#sleep?.wake();
   }
 
   #advanceRound(mayEndEarly: boolean): void {

@@ -1,8 +1,11 @@
 import type { Clock, Timer } from '../../runtime/clock.js';
 import type { Random } from '../../runtime/random.js';
+import type { PeriodicClock } from '../../runtime/sleep.js';
 
 export interface TickerOptions {
   readonly clock: Clock;
+  /** Can postpone the ticks. Default: nothing does. */
+  readonly sleep?: PeriodicClock | undefined;
   /** Randomizes the first tick, so that replicas started together do not tick together. */
   readonly random: Random;
   readonly intervalMs: number;
@@ -52,10 +55,10 @@ export class Ticker {
 
   #tickIn(ms: number): void {
     if (this.#closed) return;
-    const { clock, intervalMs, tick } = this.#options;
+    const { clock, sleep = clock, intervalMs, tick } = this.#options;
     const dueMs = clock.now() + ms;
-    this.#timer = clock.timer(ms, () => {
-      const stallMs = clock.now() - dueMs;
+    this.#timer = sleep.timer(ms, (sleptMs = 0) => {
+      const stallMs = clock.now() - dueMs - sleptMs;
       this.#longestStallMs = Math.max(this.#longestStallMs, stallMs);
       // Messages that arrived during the stall are handled before the tick.
       this.#timer = clock.timer(0, () => {

@@ -9,6 +9,7 @@ import type { VoteGuard } from '../../replicated-log/vote-guard.js';
 import type { Clock } from '../../runtime/clock.js';
 import type { Trace } from '../../runtime/events.js';
 import type { Random } from '../../runtime/random.js';
+import type { Sleep } from '../../runtime/sleep.js';
 import type { SliceLimits } from '../../runtime/time-slices.js';
 import type { Journal } from '../../storage/journal.js';
 import type { LogRecord } from '../../storage/wal/record.js';
@@ -50,6 +51,8 @@ export interface Engine {
   readonly slowMembers?: readonly SlowMemberStatus[];
   /** Whether the engine accepts client requests or can redirect them to the leader. */
   readonly isReady: boolean;
+  /** Whether all peers respond, and the whole log is applied. Absent if the engine cannot sleep. */
+  readonly isSettled?: boolean;
   /** Why the engine does not vote; empty if it does. */
   readonly unavailableReason: string;
   /** Applies the recovered log. Called before the replica sends any message. */
@@ -110,6 +113,8 @@ export interface EngineOptions<Link, Recovered> {
   /** Blocks votes until this replica is admitted (R11). */
   readonly voteGuard: VoteGuard;
   readonly clock: Clock;
+  /** An engine that has `isSettled` wakes it for all of its work. */
+  readonly sleep?: Sleep;
   readonly random: Random;
   /** Timeout of a request to a peer. */
   readonly roundTimeoutMs: number;

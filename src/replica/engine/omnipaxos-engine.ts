@@ -33,7 +33,7 @@ export const omnipaxosEngine: EngineFactory<OmnipaxosLink, RecoveredOmnipaxos, O
 };
 
 function open(options: EngineOptions<OmnipaxosLink, RecoveredOmnipaxos>): OmnipaxosEngine {
-  const { clock, fatal, recovered, loadedThrough } = options;
+  const { clock, sleep, fatal, recovered, loadedThrough } = options;
   const trace = options.isTraced === false ? undefined : options.trace;
   const checkBatch = batchCheck(options.stateMachine);
   const missingThrough = recovered?.missingThrough ?? -1;
@@ -55,6 +55,7 @@ function open(options: EngineOptions<OmnipaxosLink, RecoveredOmnipaxos>): Omnipa
       !hasState() && log.status().heldBytes > (options.statelessLogBytes ?? Infinity),
     ...(recovered === undefined ? {} : { recovered }),
     clock,
+    sleep,
     random: options.random,
     electionTimeoutMs: options.electionTimeoutMs,
     roundTimeoutMs: options.roundTimeoutMs,
@@ -68,6 +69,7 @@ function open(options: EngineOptions<OmnipaxosLink, RecoveredOmnipaxos>): Omnipa
     peer,
     stateMachine: options.stateMachine,
     clock,
+    sleep,
     ...(loadedThrough === undefined ? {} : { recoveredThrough: loadedThrough }),
     onPeerCompacted: options.onSnapshotRequired,
     onFatalError: fatal,
@@ -81,6 +83,9 @@ function open(options: EngineOptions<OmnipaxosLink, RecoveredOmnipaxos>): Omnipa
     log,
     get isReady() {
       return log.hasLeader;
+    },
+    get isSettled() {
+      return peer.isSettled && log.applied === log.lastSlot;
     },
     get leader() {
       return leaderStatus(peer);

@@ -3,8 +3,9 @@
  * Only a read shows that. The probe therefore passes the read barrier regularly, which includes applying the log up to its index (R7).
  *
  * All health checks share the result, so their number adds no load. The probe bypasses the request queue, so a client that fills the
- * queue cannot fail it. A barrier writes nothing, so an idle cluster stays idle.
+ * queue cannot fail it. A barrier would keep an idle cluster awake, so one that has passed counts until the log or the connections change.
  */
+import type { Slot } from '../../replicated-log/ids.js';
 import { anySignal } from '../../runtime/abort.js';
 import { Cancellation, type CancelSignal } from '../../runtime/cancellation.js';
 import type { Clock } from '../../runtime/clock.js';
@@ -13,6 +14,8 @@ export interface ReadProbeOptions {
   readonly readBarrier: (signal: CancelSignal) => Promise<void>;
   /** Whether the replica meets the other conditions for serving. Without them, a barrier would add nothing. */
   readonly isDue: () => boolean;
+  /** The last slot, while all peers respond and the whole log is applied. Default: never. */
+  readonly settledSlot?: () => Slot | undefined;
   /** 0 for an engine without elections. */
   readonly electionTimeoutMs: number;
   readonly clock: Clock;
@@ -33,6 +36,8 @@ export class ReadProbe {
   #passedMs = -Infinity;
   /** Whether a barrier has timed out since the last one that passed. */
   #hasTimedOut = false;
+  /** The settled slot at which the last barrier began, if it has passed. */
+  #passedSlot: Slot | undefined;
 
   constructor(options: ReadProbeOptions) {
     this.#options = options;
@@ -63,13 +68,20 @@ export class ReadProbe {
 
   /** Returns whether the barrier has passed in time. */
   async #passBarrier(): Promise<boolean> {
-    const { readBarrier, clock, closing } = this.#options;
+    const { readBarrier, settledSlot, clock, closing } = this.#options;
+    const slot = settledSlot?.();
+    if (slot !== undefined && slot === this.#passedSlot) {
+      this.#passedMs = clock.now();
+      return true;
+    }
+    this.#passedSlot = undefined;
     const deadline = new Cancellation();
     const timer = clock.timer(this.#timeoutMs, () => deadline.abort());
     const either = anySignal(deadline, closing);
     try {
       await readBarrier(either.signal);
       this.#passedMs = clock.now();
+      this.#passedSlot = slot;
       this.#hasTimedOut = false;
       return true;
     } catch {

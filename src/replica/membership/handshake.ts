@@ -11,6 +11,7 @@ import { Cancellation } from '../../runtime/cancellation.js';
 import type { Clock } from '../../runtime/clock.js';
 import { errorMessage } from '../../runtime/errors.js';
 import { Listeners } from '../../runtime/events.js';
+import type { Sleep } from '../../runtime/sleep.js';
 import type { LeaseReport } from '../leases/ages.js';
 
 /** Configuration that must be equal on all replicas of a cluster (R11). */
@@ -151,6 +152,9 @@ const firstRetryMs = 50;
 /** A peer that has just started, or whose network has just healed, sends fewer Hellos before it answers one. */
 const oneWayHellos = 4;
 
+/** A sleeping replica leaves this many rounds in a row to a peer. The next one shows whether its own calls still arrive. */
+const sparedRounds = 3;
+
 /** The Hellos to a peer fail. */
 interface HelloFailure {
   readonly reason: string;
@@ -176,6 +180,8 @@ export interface HelloProtocolOptions {
   readonly links: ReadonlyMap<ReplicaId, HelloLink>;
   readonly clock: Clock;
   readonly intervalMs: number;
+  /** Default: the replica never sleeps. */
+  readonly sleep?: Pick<Sleep, 'isAsleep'>;
   /** Creates this replica's current Hello. */
   readonly ownHello: () => Hello;
   /** Default: every peer is a member. */
@@ -201,6 +207,8 @@ export class HelloProtocol {
   readonly #lastHellos = new Map<ReplicaId, Hello>();
   readonly #runs = new Map<ReplicaId, PeerRun>();
   readonly #failures = new Map<ReplicaId, HelloFailure>();
+  /** When each peer has last called. */
+  readonly #calledMs = new Map<ReplicaId, number>();
   /** Cancels the delay after a failed Hello. */
   readonly #retryWaits = new Map<ReplicaId, AbortController>();
   readonly #closing = new Cancellation();
@@ -291,6 +299,7 @@ export class HelloProtocol {
     const { from } = request.header;
     this.#refuseFormerPeer(request);
     await this.#receive(request, undefined);
+    this.#calledMs.set(from, this.#options.clock.now());
     // The peer is reachable, so a pending retry need not wait.
     this.#retryWaits.get(from)?.abort();
     this.#joinRoundOfPeer();
@@ -348,7 +357,9 @@ export class HelloProtocol {
       const address = registry.addressOf(peer);
       const [askedMs, timeoutMs] = [clock.now(), this.contactLimitMs];
       try {
-        const answer = await link.hello(registry.envelope(peer, ownHello()), { timeoutMs });
+        // Only the time in a response is of use. Without it, a request repeats the previous one, and needs no conversion.
+        const request = registry.envelope(peer, { ...ownHello(), unixTimeMs: undefined });
+        const answer = await link.hello(request, { timeoutMs });
         const roundTripMs = clock.now() - askedMs;
         if (isConnected) registry.patience.observeDelay(roundTripMs);
         isConnected = true;
@@ -358,6 +369,8 @@ export class HelloProtocol {
         onOutcome(peer, answer.body);
         retryMs = firstRetryMs;
         await this.nextRound();
+        for (let round = 0; round < sparedRounds && this.#leavesRoundTo(peer); round += 1)
+          await this.nextRound();
       } catch (error) {
         if (this.#isClosed()) break;
         isConnected = false;
@@ -378,6 +391,14 @@ export class HelloProtocol {
     this.#lastHellos.delete(peer);
     this.#runs.delete(peer);
     this.#failures.delete(peer);
+    this.#calledMs.delete(peer);
+  }
+
+  /** One Hello informs both ends, so during a sleep it suffices that the one with the lower id keeps calling. */
+  #leavesRoundTo(peer: ReplicaId): boolean {
+    const { registry, sleep, clock, intervalMs } = this.#options;
+    const sinceCallMs = clock.now() - (this.#calledMs.get(peer) ?? -Infinity);
+    return sleep?.isAsleep === true && peer < registry.me && sinceCallMs < 1.2 * intervalMs;
   }
 
   /** Sleeps, but not beyond the next Hello of the peer. */

@@ -3,6 +3,7 @@ import type { CallObserver, ServerCall } from '../../grpc-server/call.js';
 import type { OperationObserver } from '../../api/kv/pipeline.js';
 import type { Method } from '../../api/call/method.js';
 import { countRequest } from '../../nodejs/load.js';
+import { processSleep } from '../../nodejs/process-sleep.js';
 import { toCallError } from '../../rpc/call-error.js';
 import { requestedCluster } from '../../rpc/metadata.js';
 import { durationBoundsMs, Histogram } from '../../runtime/histogram.js';
@@ -34,6 +35,7 @@ export class MethodCounters implements CallObserver {
   onStart(): number {
     this.started += 1;
     countRequest();
+    if (this.service !== 'grpc.health.v1.Health') processSleep.wake();
     return performance.now();
   }
 

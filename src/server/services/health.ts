@@ -1,8 +1,9 @@
 import type { Health, ServingStatus } from '../../api/admin/health.js';
 import { realClock } from '../../nodejs/clock.js';
 import type { ServiceBackend } from '../../replica/service-backend.js';
-import type { Clock, Timer } from '../../runtime/clock.js';
+import type { Timer } from '../../runtime/clock.js';
 import type { Logger } from '../../runtime/logger.js';
+import type { PeriodicClock } from '../../runtime/sleep.js';
 import { keyValueService } from '../../api/kv/methods.js';
 
 /** A lone replica serves after a few syncs. The polls therefore begin at this interval, and slow down as time passes. */
@@ -13,7 +14,7 @@ const firstPollMs = 2;
  * so that the loss of the majority is reported soon after the second missed Hello. Returns a function that stops it.
  */
 export function watchHealth(
-  clock: Clock,
+  clock: PeriodicClock,
   helloIntervalMs: number,
   serving: () => boolean,
   onChange: (status: ServingStatus) => void,
@@ -32,9 +33,9 @@ export function watchHealth(
       ? pollMs
       : Math.min(pollMs, firstPollMs + Math.floor((clock.now() - startMs) / 4));
     const dueMs = clock.now() + delayMs;
-    timer = clock.timer(delayMs, () => {
+    timer = clock.timer(delayMs, (sleptMs = 0) => {
       // After a stall, the replica first has to read the messages that have arrived meanwhile.
-      if (clock.now() - dueMs > pollMs && !serving()) timer = clock.timer(pollMs, poll);
+      if (clock.now() - dueMs - sleptMs > pollMs && !serving()) timer = clock.timer(pollMs, poll);
       else poll();
     });
   };
@@ -44,14 +45,14 @@ export function watchHealth(
 
 /** Publishes the replica's status in the health services. Returns a function that stops the updates. */
 export function publishHealth(
-  replica: Pick<ServiceBackend, 'serving'>,
+  replica: Pick<ServiceBackend, 'serving' | 'voting'>,
   intervalMs: number,
   healths: readonly Health[],
   logger: Logger,
 ): () => void {
   let hasServed = false;
   return watchHealth(
-    realClock,
+    replica.voting?.sleep ?? realClock,
     intervalMs,
     () => replica.serving,
     (status) => {

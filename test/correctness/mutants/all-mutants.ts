@@ -22,6 +22,7 @@ import { requestIdMutants } from './request-ids.js';
 import { requestQueueMutants } from './request-queue.js';
 import { seatMutants } from './seats.js';
 import { shardMutants } from './shards.js';
+import { sleepMutants } from './sleep.js';
 import { stateFileMutants } from './state-file.js';
 import { trailMutants } from './trail.js';
 import { upgradeMutants } from './upgrades.js';
@@ -37,6 +38,7 @@ export const mutants: readonly Mutant[] = [
   ...omnipaxosMutants,
   ...fastPathMutants,
   ...reportedVoteMutants,
+  ...sleepMutants,
   ...peerMessageMutants,
   ...primaryBackupMutants,
   ...versionedStoreMutants,
