@@ -132,10 +132,8 @@ describe('the memory of a server', function () {
         let count = 0;
         const { allocUnsafeSlow } = Buffer;
         Buffer.allocUnsafeSlow = (bytes) => (bytes > 2 ** 26 && (count += 1), allocUnsafeSlow(bytes));
-        let check;
-        globalThis.setInterval = (callback) => ((check = callback), { unref() {} });
-        manageMemory();
-        for (let round = 0; round < 300; round += 1) await sleep(5, check());
+        manageMemory(5);
+        for (let round = 0; round < 300; round += 1) await sleep(5);
         console.log(String(count));
       `,
         [...futureNodeFlags, '--max-old-space-size=2048'],
