@@ -9,9 +9,9 @@ describe('Sleep', () => {
   /** The time of each call, and by how much a sleep has postponed it. */
   let calls: [number, number][];
 
-  async function passRounds(count: number, maySleep = true): Promise<void> {
+  function passRounds(count: number, maySleep = true): void {
     for (let round = 0; round < count; round += 1) {
-      await clock.advance(500);
+      clock.advance(500);
       sleep.onRound(maySleep);
     }
   }
@@ -21,73 +21,73 @@ describe('Sleep', () => {
     return sleep.timer(ms, (sleptMs = 0) => calls.push([clock.now() - startMs, sleptMs]));
   };
 
-  beforeEach(async () => {
+  beforeEach(() => {
     [clock, cpuMs, calls] = [new FakeClock(), 0, []];
     sleep = new Sleep({
       now: () => clock.now(),
       timer: (ms, run) => clock.timer(ms, run),
       cpuMs: () => cpuMs,
     });
-    await passRounds(quietRounds);
+    passRounds(quietRounds);
   });
 
-  it('begins only after whole rounds without work', async () => {
+  it('begins only after whole rounds without work', () => {
     sleep.wake();
-    await passRounds(quietRounds);
+    passRounds(quietRounds);
     expect(sleep.isAsleep).to.equal(false);
-    await passRounds(1);
+    passRounds(1);
     expect(sleep.isAsleep).to.equal(true);
   });
 
-  it('ends when it is no longer allowed', async () => {
-    await passRounds(1, false);
+  it('ends when it is no longer allowed', () => {
+    passRounds(1, false);
     expect(sleep.isAsleep).to.equal(false);
   });
 
-  it('outlasts a scrape, but not work that goes on', async () => {
+  it('outlasts a scrape, but not work that goes on', () => {
     cpuMs += 10;
-    await passRounds(1);
+    passRounds(1);
     expect(sleep.isAsleep).to.equal(true);
     cpuMs += 50;
-    await passRounds(1);
+    passRounds(1);
     expect(sleep.isAsleep).to.equal(false);
   });
 
-  it('postpones each timer to the first round at which it is due', async () => {
+  it('postpones each timer to the first round at which it is due', () => {
     startTimer(100);
     startTimer(700);
-    await passRounds(3);
+    passRounds(3);
     expect(calls).to.deep.equal([
       [500, 400],
       [1000, 300],
     ]);
   });
 
-  it('resumes each timer in the rhythm that it would have kept', async () => {
+  it('resumes each timer in the rhythm that it would have kept', () => {
     startTimer(100);
     startTimer(450);
-    await clock.advance(330);
+    clock.advance(330);
     sleep.wake();
-    await passRounds(2);
+    passRounds(2);
     expect(calls).to.deep.equal([
       [400, 300],
       [450, 0],
     ]);
   });
 
-  it('cancels a timer that is postponed or resumed', async () => {
+  it('cancels a timer that is postponed or resumed', () => {
     startTimer(100).cancel();
     const resumed = startTimer(100);
     sleep.wake();
     resumed.cancel();
-    await passRounds(2);
+    passRounds(2);
     expect(calls).to.deep.equal([]);
   });
 
-  it('fires a timer once if the one before it wakes the replica', async () => {
+  it('fires a timer once if the one before it wakes the replica', () => {
     sleep.timer(100, () => sleep.wake());
     startTimer(100);
-    await passRounds(3);
+    passRounds(3);
     expect(calls).to.deep.equal([[500, 400]]);
   });
 });
