@@ -105,7 +105,7 @@ export class Trail {
       this.recorder.passQuietSlots();
       await this.writer.flush();
       // The records that wait for a slow disk would look like a gap.
-      while (this.writer.isSlow) {
+      while (this.writer.isSlow && this.writer.written.revision < presentRevision) {
         if (clock.now() >= endMs) throw busy();
         await clock.sleep(searchLimits.pollMs);
         await this.writer.flush();

@@ -162,6 +162,16 @@ describe('the files of a trail', () => {
       expect([changes.length, gaps]).to.deep.equal([1, []]);
     });
 
+  it('can be searched while each write is slow, and records keep arriving', async () => {
+    const member = await Member.start();
+    await putEach(member, 1);
+    member.disk.beforeOperation = ({ kind }) => (kind === 'write' ? member.clock.sleep(1500) : undefined);
+    for (let ms = 0; ms < 10_000; ms += 100) member.clock.timer(ms, () => member.apply([put('later')]));
+    await member.pass(500);
+    const { changes, gaps } = await member.search('k2');
+    expect([changes.length, gaps]).to.deep.equal([1, []]);
+  });
+
   it('declare a gap after a crash if a snapshot could not wait for them', async () => {
     const member = await Member.start();
     await putEach(member, 2);
