@@ -79,7 +79,8 @@ export class LifeCycle {
       // One missed Hello ends the sleep, so that the checks of health run again before the contact counts as lost.
       const reachesAll =
         registry.activeReplicas(1.5 * settings.helloIntervalMs).length > registry.peers.length;
-      sleep.onRound(engine.isSettled === true && reachesAll && !hasShards && readiness.serving);
+      const maySleep = engine.isSettled === true && reachesAll && !hasShards && readiness.serving;
+      sleep.onRound(maySleep, settings.helloIntervalMs);
     }
   }
 

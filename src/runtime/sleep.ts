@@ -27,7 +27,7 @@ export class Sleep implements PeriodicClock {
   readonly #postponed = new Set<Postponed>();
   #quietRounds = 0;
   #hasWorked = false;
-  #lastRound = { ms: 0, cpuMs: 0 };
+  #lastRound = { ms: 0, cpuMs: 0, nextMs: 0 };
 
   constructor(private readonly clock: Pick<Clock, 'now' | 'cpuMs' | 'timer'>) {}
 
@@ -58,25 +58,37 @@ export class Sleep implements PeriodicClock {
     if (this.#postponed.size > 0) this.#resumeTimers();
   }
 
-  /** To be called at each round of Hellos. */
-  onRound(maySleep: boolean): void {
+  /** To be called at each round of Hellos. @param intervalMs the longest time until the next one, unless the process stalls */
+  onRound(maySleep: boolean, intervalMs: number): void {
     const before = this.#lastRound;
-    const round = (this.#lastRound = { ms: this.now(), cpuMs: this.clock.cpuMs?.() ?? 0 });
-    if (!maySleep || round.cpuMs - before.cpuMs > quietCpuShare * (round.ms - before.ms)) this.wake();
+    const ms = this.now();
+    const cpuMs = this.clock.cpuMs?.() ?? 0;
+    if (!maySleep || cpuMs - before.cpuMs > quietCpuShare * (ms - before.ms)) this.wake();
+    const stallMs = this.#stallMs;
+    this.#lastRound = { ms, cpuMs, nextMs: ms + intervalMs };
     if (!this.#hasWorked) this.#quietRounds += 1;
     this.#hasWorked = false;
     // A callback can cancel other timers, or wake the replica.
     for (const timer of [...this.#postponed])
-      if (timer.dueMs <= round.ms && this.#postponed.delete(timer)) timer.callback(this.now() - timer.dueMs);
+      if (timer.dueMs <= ms && this.#postponed.delete(timer))
+        timer.callback(Math.max(0, ms - timer.dueMs - stallMs));
+  }
+
+  /** How late the next round is. The timers must not take that for sleep. */
+  get #stallMs(): number {
+    return Math.max(0, this.now() - this.#lastRound.nextMs);
   }
 
   /** Each timer fires when it would have if it had been repeated all along, so a failure is handled as fast as without a sleep. */
   #resumeTimers(): void {
     const nowMs = this.now();
+    const stallMs = this.#stallMs;
     for (const timer of this.#postponed) {
       const { periodMs, dueMs, callback } = timer;
       const sleptMs = nowMs > dueMs ? periodMs * Math.ceil((nowMs - dueMs) / periodMs) : 0;
-      timer.resumed = this.clock.timer(dueMs + sleptMs - nowMs, () => callback(sleptMs));
+      timer.resumed = this.clock.timer(dueMs + sleptMs - nowMs, () =>
+        callback(Math.max(0, sleptMs - stallMs)),
+      );
     }
     this.#postponed.clear();
   }

@@ -12,7 +12,7 @@ describe('Sleep', () => {
   function passRounds(count: number, maySleep = true): void {
     for (let round = 0; round < count; round += 1) {
       clock.advance(500);
-      sleep.onRound(maySleep);
+      sleep.onRound(maySleep, 500);
     }
   }
 
@@ -74,6 +74,16 @@ describe('Sleep', () => {
       [450, 0],
     ]);
   });
+
+  for (const end of ['a round', 'work'])
+    it(`does not count a stall of the process, if ${end} follows it`, () => {
+      startTimer(100);
+      clock.advance(5500);
+      if (end === 'work') sleep.wake();
+      else sleep.onRound(true, 500);
+      clock.advance(0);
+      expect(calls).to.deep.equal([[5500, 400]]);
+    });
 
   it('cancels a timer that is postponed or resumed', () => {
     startTimer(100).cancel();

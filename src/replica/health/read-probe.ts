@@ -3,7 +3,7 @@
  * Only a read shows that. The probe therefore passes the read barrier regularly, which includes applying the log up to its index (R7).
  *
  * All health checks share the result, so their number adds no load. The probe bypasses the request queue, so a client that fills the
- * queue cannot fail it. A barrier would keep an idle cluster awake, so one that has passed counts until the log or the connections change.
+ * queue cannot fail it. A barrier would keep an idle cluster awake, so the probe needs none while the log is as at the last one, and all peers respond.
  */
 import type { Slot } from '../../replicated-log/ids.js';
 import { anySignal } from '../../runtime/abort.js';
