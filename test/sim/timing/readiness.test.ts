@@ -111,7 +111,7 @@ describe(`The readiness of a replica (seed ${seed})`, () => {
       await expectReadyFor(cluster, 30_000);
     });
 
-    it(`of ${engine} costs one barrier a second and no write, also with reads through the log`, async () => {
+    it(`of ${engine} costs at most one barrier a second and no write, also with reads through the log`, async () => {
       const cluster = await SimulatedCluster.start({ engine, seed, reads: 'log', ...evenDisks });
       await cluster.run(cluster.clerk().put('key', 'value'));
       await cluster.pass(5000);
@@ -125,7 +125,9 @@ describe(`The readiness of a replica (seed ${seed})`, () => {
       };
       await startProbes(cluster);
       await expectReadyFor(cluster, 20_000);
-      expect(barriers).to.be.within(18, 21);
+      // A settled replica of omnipaxos repeats no barrier, so that it can sleep.
+      if (engine === 'omnipaxos') expect(barriers).to.equal(1);
+      else expect(barriers).to.be.within(18, 21);
       expect(writtenOf(cluster)).to.deep.equal(written);
     });
 

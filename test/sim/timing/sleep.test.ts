@@ -136,9 +136,11 @@ for (const seed of seedsOfRun(1, 4))
           await cluster.run(replica.helloProtocol.nextRound());
           await cluster.pass(50);
           cluster.isolate(id);
-          expect(await timeOf(() => !replica.serving && !replica.hasLeader)).to.be.below(1050);
+          // The last message is still in transit.
+          await cluster.pass(1020);
+          expect([replica.serving, replica.hasLeader]).to.deep.equal([false, false]);
           // The monitors of health and of watches are periodic, and must have their usual pace from now on.
-          await cluster.until(() => !replica.sleep.isAsleep, 50);
+          expect(replica.sleep.isAsleep).to.equal(false);
           cluster.heal();
           await untilAllSleep();
         });
