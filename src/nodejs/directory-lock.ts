@@ -221,8 +221,12 @@ async function listenAt(path: string): Promise<DirectoryLock> {
   return { release: () => new Promise((resolve) => server.close(() => resolve())) };
 }
 
+/**
+ * The socket in the folder keeps the inode of a removed directory. The abstract name must end before it, or it would exclude a new
+ * directory that gets the same inode number.
+ */
 async function releaseAll(parts: readonly DirectoryLock[]): Promise<void> {
-  await Promise.all(parts.map((part) => part.release()));
+  for (const part of parts.toReversed()) await part.release();
 }
 
 /** Whether a process listens on a socket. An error that proves no end, such as a full backlog, counts as a listener. */

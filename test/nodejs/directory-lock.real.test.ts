@@ -1,6 +1,8 @@
 import { expect } from 'chai';
 import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
 import { mkdir, mkdtemp, readdir, readFile, rm, stat, symlink } from 'node:fs/promises';
+import { Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { DirectoryInUse, lockDirectory, lockLocally } from '../../src/nodejs/directory-lock.js';
@@ -167,6 +169,20 @@ describe('lockDirectory', () => {
         expect(await isBound(await nameOf('synod'))).to.equal(true);
         await lock.release();
         expect(await isBound(await nameOf('synod'))).to.equal(false);
+      });
+
+      it('gives up the address before the socket that keeps the inode number from a new directory', async () => {
+        const address = ` @${await nameOf('synod')}@`;
+        const lock = await lockDirectory(directory);
+        const close = Reflect.get(Server.prototype, 'close');
+        const boundAfterClose: boolean[] = [];
+        Server.prototype.close = function (this: Server, callback) {
+          close.call(this, callback);
+          boundAfterClose.push(readFileSync('/proc/net/unix', 'utf8').includes(address));
+          return this;
+        };
+        await lock.release().finally(() => (Server.prototype.close = close));
+        expect(boundAfterClose).to.deep.equal([false, false]);
       });
 
       it('is excluded by a process that holds only that address', async () => {
