@@ -17,7 +17,16 @@ export interface Options {
   readonly goClient?: boolean;
 }
 
-const names = [...rowNames, 'failover', 'engine-failover', 'sick-member', 'volumes', 'bulk', 'command'];
+const names = [
+  ...rowNames,
+  'quiet',
+  'failover',
+  'engine-failover',
+  'sick-member',
+  'volumes',
+  'bulk',
+  'command',
+];
 
 function parseRows(text: string): string[] {
   const selected = text.split(',');

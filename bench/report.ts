@@ -67,7 +67,7 @@ function cellsOf({ title, load }: Row, own: readonly Sample[], other: readonly S
     title,
     ...(load.isPaced === true ? ['–', '–', '–'] : rates),
     cost(cpuMicroseconds),
-    load.workload === 'idle' ? '–' : cost(p99Ms),
+    cost(p99Ms),
     cost(anonymousMiB),
     cost(mappedMiB),
   ];

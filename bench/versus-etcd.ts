@@ -10,6 +10,7 @@ import { measureBulk } from './parts/bulk.js';
 import { measureCommands } from './parts/command.js';
 import { measureEngineFailover } from './parts/engine-failover.js';
 import { measureFailover } from './parts/failover.js';
+import { measureQuiet } from './parts/quiet.js';
 import { note, type Run } from './parts/run.js';
 import { measureSeries } from './parts/series.js';
 import { measureSickMembers } from './parts/sick-member.js';
@@ -40,6 +41,7 @@ const parts: readonly Part[] = [
     measure: (run: Run) => measureSeries(run, series),
   })),
   ...[
+    { name: 'quiet', measure: measureQuiet },
     { name: 'failover', measure: measureFailover },
     { name: 'engine-failover', measure: measureEngineFailover },
     { name: 'sick-member', measure: measureSickMembers },

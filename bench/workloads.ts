@@ -141,7 +141,6 @@ function pacedSeries(scale: number): Series {
       count: 20,
       prefix: '/light/',
     }),
-    row('idle', 'Idle second', { workload: 'idle', slices: scaled(2), count: 1 }),
   ];
   return { hasTls: false, rows };
 }

@@ -15,7 +15,6 @@ export interface Load {
     | 'fan-out'
     | 'light'
     | 'neighbour'
-    | 'idle'
     | 'save'
     | 'defragment'
     | 'json-put'
@@ -26,7 +25,7 @@ export interface Load {
     | 'lock'
     | 'kubernetes';
   readonly slices: number;
-  /** The number of requests in a slice; for `light` of pairs, for `idle` of seconds, and for `kubernetes` of Pods. */
+  /** The number of requests in a slice; for `light` of pairs, and for `kubernetes` of Pods. */
   readonly count: number;
   /** The number of requests in progress; default 64. */
   readonly clients?: number;

@@ -1,5 +1,5 @@
 import type { ChildProcess } from 'node:child_process';
-import { readdirSync, readFileSync, statSync } from 'node:fs';
+import { globSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 
@@ -32,6 +32,20 @@ const procFile = ({ pid = 0 }: ChildProcess, name: string): string =>
 
 export const cpuSecondsOf = (processes: readonly ChildProcess[]): number =>
   processes.reduce((sum, child) => sum + cpuSeconds(procFile(child, 'stat')), 0);
+
+/** Returns a function that gives the CPU time since this call, for processes that use less than a tick. Threads that end do not count. */
+export function exactCpuMeter(processes: readonly ChildProcess[]): () => number {
+  const read = (): [string, number][] =>
+    processes
+      .flatMap(({ pid = 0 }) => globSync(`/proc/${pid}/task/*/schedstat`))
+      .map((path) => [path, Number.parseInt(readFileSync(path, 'utf8'), 10) / 1e6]);
+  const beforeMs = new Map(read());
+  return () => read().reduce((sum, [path, ms]) => sum + ms - (beforeMs.get(path) ?? 0), 0);
+}
+
+/** The counter of a process would include a whole large page of the cache for each small write. */
+export const machineWrittenBytes = (): number =>
+  1024 * Number(/^pgpgout (\d+)/m.exec(readFileSync('/proc/vmstat', 'utf8'))?.[1]);
 
 export interface Resources {
   readonly anonymousBytes: number;

@@ -153,8 +153,3 @@ func neighbour(c *cluster) func(int) {
 		}
 	}
 }
-
-// idle sends nothing. Each second counts as an operation.
-func idle(c *cluster) func(int) {
-	return func(int) { every(time.Second, func() { c.record(time.Now()) }) }
-}

@@ -10,7 +10,7 @@ import (
 
 // A workload prepares a cluster, which is not measured, and returns the function that runs one slice of load.
 var workloads = map[string]func(c *cluster) func(slice int){
-	"put": put, "get": get, "update": update, "pages": pages, "light": light, "idle": idle,
+	"put": put, "get": get, "update": update, "pages": pages, "light": light,
 	"watch": watch, "fan-out": fanOut, "kubernetes": kubernetes, "neighbour": neighbour, "busy-get": busyGet,
 	"save": save, "defragment": defragment,
 	"json-put": jsonPut, "json-get": jsonGet, "json-page": jsonPage, "lease": lease, "renew": renew, "lock": lock,

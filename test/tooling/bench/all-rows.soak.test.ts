@@ -12,6 +12,7 @@ const turns = 6;
 
 /** The parts that print a table of their own. Bold marks a worse figure, and is removed before the comparison. */
 const tables = [
+  { name: 'quiet', row: /^\| (Idle|Five puts per second): [^|]+(\| +[\d,.]+ ){2}\|$/gm, count: 3 },
   { name: 'failover', row: /^\| [\d,]+ ms +(\| +[\d,.]+ \(\S+\) ){2}\|$/gm, count: 2 },
   { name: 'engine-failover', row: /^\|.*paxos` +\| +[\d,.]+ \(\S+\) \| +– \|$/gm, count: 4 },
   { name: 'sick-member', row: /^\|.*: (leader|follower) +(\| +([\d,.]+|\d+ % fail) ){2}\|$/gm, count: 10 },

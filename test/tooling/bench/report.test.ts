@@ -77,7 +77,7 @@ describe('the report of the benchmark', () => {
   it('compares the busiest thread with the busiest member of the other system', () => {
     const table = report.split('\n\n').find((paragraph) => paragraph.includes('Busiest thread of Synod'));
     expect(table).to.match(/^\| Put +\| +50\.0 \| +100 \| +2\.0 \|$/m);
-    expect(table).not.to.include('Idle second');
+    expect(table).not.to.include('Put and get every 10 ms');
   });
 
   it('has no warm figure for a row that runs once', () => {
@@ -85,12 +85,12 @@ describe('the report of the benchmark', () => {
   });
 
   it('has no rate where the client sets it', () => {
-    expect(cellsOf('Idle second')).to.deep.equal([
+    expect(cellsOf('Put and get every 10 ms')).to.deep.equal([
       '–',
       '–',
       '–',
       '**500 / 200**',
-      '–',
+      '7.0 / 9.0',
       '256 / 256',
       '512 / 512',
     ]);
