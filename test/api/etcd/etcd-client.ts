@@ -29,6 +29,7 @@ import {
   type WatchRequest,
   type WatchResponse,
 } from '../../../gen/etcdserverpb/rpc.js';
+import { hangLimitMs } from '../../support/run-settings.js';
 
 /** A client of one replica that accepts messages of any size, as clients of etcd do. */
 export class EtcdClient {
@@ -62,7 +63,7 @@ export class EtcdClient {
   constructor(
     address: string,
     private readonly sent: Readonly<Record<string, string>> = {},
-    private readonly limitMs = 60_000,
+    private readonly limitMs = hangLimitMs,
   ) {
     const options = { 'grpc.max_receive_message_length': -1, 'grpc.max_send_message_length': -1 };
     this.#channel = new Client(address, credentials.createInsecure(), options);
