@@ -467,7 +467,7 @@ export class OmnipaxosPeer {
     if (this.#judge.verdict() === 'claim') this.takeOver();
     this.#recordDecided();
     this.#onTick.emit();
-    if (!this.isSettled) this.#sleep?.wake();
+    if (!this.isSettled || !this.#judge.hasForgotten) this.#sleep?.wake();
   }
 
   #advanceRound(mayEndEarly: boolean): void {

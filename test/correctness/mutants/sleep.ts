@@ -59,4 +59,14 @@ export const sleepMutants: readonly Mutant[] = [
     'slot === this.#passedSlot',
     'false',
   ),
+  {
+    ...mutant(
+      'sleep-stretches-pause',
+      'a sleep does not delay the replacement of a slow successor',
+      'engines/omnipaxos/peer',
+      '!this.#judge.hasForgotten',
+      'false',
+    ),
+    detectedBy: 'sim/timing/slow-successor',
+  },
 ];

@@ -81,6 +81,12 @@ export class Judge {
     return slow.map((id) => ({ id, cause: this.#reports.get(id)?.cause ?? 'network' }));
   }
 
+  /** Whether the last incident has expired. That takes a number of ticks, which a sleep would stretch. */
+  get hasForgotten(): boolean {
+    const isStallOver = this.#ticks - this.#atTick.stalled >= timeouts.memory;
+    return isStallOver && this.#pauseLeftTimeouts <= 0 && this.#absentTimeouts === 0;
+  }
+
   /** Whether these peers are connected, and no other voter responds more promptly than one of them. A busy replica finds all equally late. */
   areMostPrompt(ids: readonly ReplicaId[]): boolean {
     const isSteady = (id: ReplicaId): boolean => this.#linkTo(id).isSteady;
