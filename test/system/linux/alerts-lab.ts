@@ -11,6 +11,9 @@ import { hangLimitMs } from '../../support/run-settings.js';
 import { until } from '../../support/until.js';
 import { startPrometheus, type Prometheus } from './prometheus.js';
 
+/** These conditions describe the machine, which can be slow or full. */
+export const ofMachine = /Slow|Durations|DiskAlmostFull/;
+
 export interface Member {
   readonly address: string;
   readonly command: RunningCommand;

@@ -13,7 +13,7 @@ import { inTurn } from '../../support/in-turn.js';
 import { hangLimitMs } from '../../support/run-settings.js';
 import { until } from '../../support/until.js';
 import { callAt } from '../../support/users.js';
-import { addressesOf, AlertLab, serving, type Member } from './alerts-lab.js';
+import { addressesOf, AlertLab, ofMachine, serving, type Member } from './alerts-lab.js';
 import { etcdRules } from './alerts-of-etcd.js';
 import { poll, rulesFile } from './prometheus.js';
 import { run } from './run.js';
@@ -60,6 +60,20 @@ describe("The shipped alerts and etcd's, with Prometheus and real causes", funct
     lab.cleanups.push(() => (isOver = true));
   }
 
+  /**
+   * Other labs start beside this one, and can really delay its replicas. An alert reports that for minutes, so only a new Prometheus can
+   * show that it is inactive without a delay.
+   */
+  const monitorCalm = (lab: AlertLab, clusters: readonly Member[][], names: readonly string[]) =>
+    until(`${names.join(', ')}: inactive without a cause`, hangLimitMs, async () => {
+      const prometheus = await lab.monitor(...clusters);
+      const active = await prometheus.active();
+      if (!names.some((name) => ofMachine.test(name) && active.includes(fullName(name))))
+        return { prometheus, active };
+      await prometheus.close();
+      return undefined;
+    });
+
   /** Defines a test in which the alerts are not active before `cause` is called, and fire afterwards. A long one starts first. */
   function fires(
     names: readonly string[],
@@ -74,8 +88,7 @@ describe("The shipped alerts and etcd's, with Prometheus and real causes", funct
       const lab = new AlertLab();
       try {
         const { clusters, cause } = await prepare(lab);
-        const prometheus = await lab.monitor(...clusters);
-        const active = await prometheus.active();
+        const { prometheus, active } = await monitorCalm(lab, clusters, names);
         expect(
           names.filter((name) => active.includes(fullName(name))),
           'active without a cause',

@@ -6,12 +6,10 @@ import { put, puts, range, txn } from '../../api/etcd/etcd-client.js';
 import { runCommand } from '../processes/command.js';
 import { takeTurns } from '../../server/monitoring/lock-turns.js';
 import { hangLimitMs, isExhaustive } from '../../support/run-settings.js';
-import { AlertLab, type Member } from './alerts-lab.js';
+import { AlertLab, ofMachine, type Member } from './alerts-lab.js';
 import { commitDelay, etcdDashboardQueries } from './alerts-of-etcd.js';
 import type { Prometheus } from './prometheus.js';
 
-/** These conditions describe the machine, which can be slow or full. The tests print them if they hold. */
-const ofMachine = /Slow|Durations|DiskAlmostFull/;
 /** These can hold after a replica has stalled. */
 const ofContact = /Down|Members|Leader|Elections|Serving|Unreachable|NoFailureTolerated/;
 
