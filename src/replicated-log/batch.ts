@@ -15,8 +15,8 @@ export interface Batch {
   readonly authors?: Uint8Array;
 }
 
-/** The proposer of a batch, and its callers. */
-export type BatchSource = Pick<Batch, 'origin' | 'authors'>;
+/** The identity of a batch, and its callers. */
+export type BatchSource = Omit<Batch, 'commands'>;
 
 /** Returns the Unix time for a new batch, or undefined while batches name no authors. */
 export type BatchTime = () => number | undefined;

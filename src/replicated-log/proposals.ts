@@ -176,8 +176,8 @@ export class InflightBatches<Result> {
   }
 
   /**
-   * Resolves the proposals of a batch with the results of its first apply. Later applies have no effect. A faulty replica may
-   * propose fewer commands under the number of the batch; the others then end with an unknown outcome.
+   * Resolves the proposals of a batch with the results of its first apply. Later applies have no effect. A command without
+   * a result ends with an unknown outcome: its batch was overtaken, or a faulty replica has proposed fewer commands under its number.
    */
   settle({ number }: Batch, results: readonly Result[]): void {
     const { proposals } = this.#batches.get(number) ?? { proposals: [] };

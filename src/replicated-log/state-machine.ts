@@ -9,8 +9,7 @@ export type SlotWork<Result> = Result[] | Sliced<Result[]>;
 export interface StateMachine<Result> {
   /**
    * Applies the commands of one slot in order and returns a result for each. Only the apply loop calls this method, once
-   * per slot and in slot order.
-   * @param source changes neither the state nor a result
+   * per slot and in slot order. Returns no result if the batch must not run, because it is a copy or was overtaken (R9).
    */
   apply(slot: Slot, commands: readonly Uint8Array[], source?: BatchSource): Result[];
   /**

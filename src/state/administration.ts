@@ -43,10 +43,18 @@ export interface Administration {
   readonly parentHistoryId?: string | undefined;
   /** Only in a backup of several groups. */
   readonly layout?: ShardMap | undefined;
+  /** Absent before state version 19; see batch-order.ts. */
+  readonly lastBatches?: readonly LastBatch[] | undefined;
   /** Absent until the first quota of a prefix is set. */
   readonly quotas?: QuotaTable | undefined;
   /** Only in a snapshot, and valid only for its store. A running state has them in its `QuotaMeter`. */
   readonly prefixUses?: readonly PrefixUse[] | undefined;
+}
+
+export interface LastBatch {
+  readonly origin: number;
+  readonly incarnation: string;
+  readonly number: number;
 }
 
 export const initialAdministration: Administration = {

@@ -15,6 +15,7 @@ import type {
 import { Listeners } from '../runtime/events.js';
 import { atOnce, type SliceBudget, type Sliced } from '../runtime/time-slices.js';
 import type { Administration, Login } from './administration.js';
+import { isOvertaken, needsOrder, withLastBatch } from './batch-order.js';
 import { CheckpointSchedule } from './digest/checkpoint-schedule.js';
 import { withPrefixUses } from './codec/administration-wire.js';
 import { commandProblem } from './command-check.js';
@@ -222,6 +223,9 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
   ): Sliced<Result[]> {
     const state = this.#state;
     const { slotObserver } = this.#options;
+    const ordered = state.version.ordersBatches && entries.some(needsOrder) ? source : undefined;
+    if (ordered && isOvertaken(state.administration, ordered))
+      return yield* this.#applySlot(slot, [], [], undefined);
     this.#beginSlot(slot);
     slotObserver?.onSlotStart(state, source, entries.length);
     if (budget) this.#beforeSlot = this.snapshot();
@@ -248,6 +252,7 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
       if (bytesWhileFull > 0) clearAlarm(state, bytesWhileFull);
       slotObserver?.onCommand(entry, result, context.hasRun);
     }
+    if (ordered) state.administration = withLastBatch(state.administration, ordered);
     this.#endSlot(slot, commands, results);
     return results;
   }
@@ -359,8 +364,10 @@ export class KeyValueStateMachine implements StateMachine<Result>, CommandChecke
     // The files of other groups, an archive and etcd's snapshots have writes without their ids.
     this.#state.requests.kept.addForgotten([undatedLoss]);
     this.#state.membership = foundersOf(this.#options, nextId);
-    const { sharding, layout, changeover, freeze, relays, ...administration } = this.#state.administration;
-    if (sharding ?? layout ?? changeover ?? freeze ?? relays) this.#state.administration = administration;
+    const { sharding, layout, changeover, freeze, relays, lastBatches, ...administration } =
+      this.#state.administration;
+    if (sharding ?? layout ?? changeover ?? freeze ?? relays ?? lastBatches)
+      this.#state.administration = administration;
     if (sharding !== undefined) {
       configureStore(this.versions, undefined);
       for (const { id, ttlSeconds, share } of this.versions.leases.view().entries())

@@ -1,6 +1,6 @@
 import type { Change, ListChangesRequest, Revisions } from '../../gen/synod/trail/v1/trail.js';
 import { encodeAuthors, type Caller } from '../../src/replicated-log/authors-wire.js';
-import { replicaId } from '../../src/replicated-log/ids.js';
+import { incarnation, replicaId } from '../../src/replicated-log/ids.js';
 import { toBinaryString } from '../../src/runtime/bytes.js';
 import { silentLogger } from '../../src/runtime/logger.js';
 import { seededRandom } from '../../src/runtime/random.js';
@@ -181,7 +181,8 @@ export class Member {
   }
 
   #apply({ commands, authors }: Batch): Result[] {
-    const source = { origin: replicaId(2), ...(authors && { authors }) };
-    return this.machine.apply((this.machine.applied ?? -1) + 1, commands, source);
+    const slot = (this.machine.applied ?? -1) + 1;
+    const identity = { origin: replicaId(2), incarnation: incarnation('a'.repeat(32)), number: slot };
+    return this.machine.apply(slot, commands, { ...identity, ...(authors && { authors }) });
   }
 }

@@ -93,7 +93,8 @@ function applyValues(state: KeyValueStateMachine, valueAt: (slot: Slot) => Store
   for (let slot = (state.applied ?? -1) + 1; ; slot += 1) {
     const stored = valueAt(slot);
     if (stored === undefined) return slot - 1;
-    state.apply(slot, decodeBatch(stored.value).commands);
+    const batch = decodeBatch(stored.value);
+    state.apply(slot, batch.commands, batch);
   }
 }
 

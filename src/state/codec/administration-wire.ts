@@ -254,6 +254,7 @@ export function encodeAdministration(value: Administration): Uint8Array {
       sharding: value.sharding,
       auth: authToWire(value.auth),
       pending: value.pending.map(changeToWire),
+      lastBatches: [...(value.lastBatches ?? [])],
       quotas: value.quotas && quotasToWire(value.quotas),
       prefixUses: value.prefixUses && usesToWire(value.prefixUses),
     }).finish();
@@ -286,6 +287,7 @@ export function decodeAdministration(bytes: Uint8Array): Administration {
     origin,
     layout,
     parentHistoryId,
+    lastBatches,
     quotas,
     prefixUses,
     ...rest
@@ -304,6 +306,7 @@ export function decodeAdministration(bytes: Uint8Array): Administration {
     ...(origin && { origin }),
     ...(layout && { layout }),
     ...(parentHistoryId && { parentHistoryId }),
+    ...(lastBatches.length > 0 && { lastBatches }),
     ...(quotas && { quotas: quotasFromWire(quotas) }),
     ...(prefixUses && { prefixUses: usesFromWire(prefixUses) }),
   };

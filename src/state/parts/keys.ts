@@ -21,11 +21,13 @@ export function readText({ administration: { sharding }, store }: State, operati
 export const keysPart: Part<'get' | LeaseCommand['kind']> = {
   rules: {
     get: {
+      isRepeatable: () => true,
       toWire: ({ key }) => ({ $case: 'get', value: { key } }),
       problem: operationProblem,
       apply: ({ state }, operation) => readText(state, operation),
     },
     'renew-leases': {
+      isRepeatable: () => true,
       toWire: ({ ids }) => ({ $case: 'renewLeases', value: { ids: [...ids] } }),
       problem: ({ ids }) => ids.map(leaseProblem).find((problem) => problem !== undefined),
       apply({ state }, { ids }, issuer) {
@@ -37,6 +39,7 @@ export const keysPart: Part<'get' | LeaseCommand['kind']> = {
       },
     },
     'expire-lease': {
+      isRepeatable: () => true,
       toWire: ({ id, renewal }) => ({ $case: 'expireLease', value: { id, renewal } }),
       problem: ({ id }) => leaseProblem(id),
       *apply({ state, budget }, { id, renewal }): Sliced<Result> {

@@ -28,6 +28,8 @@ export interface Rule<Of> {
   readonly toWire: (command: Of) => WireKind;
   /** Describes why a replica must not store the command. Default: every command that decodes is valid. */
   readonly problem?: (command: Of, options: KeyValueStateOptions) => string | undefined;
+  /** Whether a late copy of the command can do no harm; see ../batch-order.ts. Part of the state version. Default: no. */
+  readonly isRepeatable?: (command: Of) => boolean;
   /**
    * Must accept every command without a problem, even before the state version that introduces it. Only a faulty replica proposes
    * it then, and that must not stop the others.

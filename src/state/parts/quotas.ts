@@ -32,6 +32,7 @@ export function quotaCheckOf({ administration: { quotas }, meter, store }: State
 export const quotasPart: Part<'count-prefix'> = {
   rules: {
     'count-prefix': {
+      isRepeatable: () => true,
       toWire: ({ prefix, end }) => ({
         $case: 'countPrefix',
         value: {

@@ -5,6 +5,7 @@ import type { Part } from './part.js';
 export const requestsPart: Part<'forget-requests'> = {
   rules: {
     'forget-requests': {
+      isRepeatable: ({ lostThroughMs }) => lostThroughMs === undefined,
       toWire: ({ through, lostThroughMs }) => ({
         $case: 'forgetRequests',
         value: { through, lostThroughMs },

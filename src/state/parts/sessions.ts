@@ -15,6 +15,7 @@ export const openSessionCommand = (random: Random, owner?: Owner): Command => ({
 export const sessionsPart: Part<SessionRequest['kind']> = {
   rules: {
     'open-session': {
+      isRepeatable: () => true,
       toWire: ({ idOffset, owner }) => ({ $case: 'openSession', value: { idOffset, owner } }),
       problem: ({ idOffset }) =>
         idOffset < idOffsetLimit ? undefined : `the offset ${idOffset} of session ids is too high`,
@@ -29,6 +30,7 @@ export const sessionsPart: Part<SessionRequest['kind']> = {
       },
     },
     'close-session': {
+      isRepeatable: () => true,
       toWire: (command) => ({
         $case: 'closeSession',
         value: { clientId: command.clientId, owner: command.owner },

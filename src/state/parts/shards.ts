@@ -24,9 +24,13 @@ export function runOverGroups(
     : undefined;
 }
 
+/** Groups send these to each other again until they get a response, so a late copy is usual. */
+const repeatableKinds = new Set<string | undefined>(['advance', 'copy', 'step', 'compact', 'lease']);
+
 export const shardsPart: Part<'shard'> = {
   rules: {
     shard: {
+      isRepeatable: ({ command }) => repeatableKinds.has(command.kind?.$case),
       toWire: ({ command }) => ({ $case: 'shard', value: command }),
       problem: ({ command }) => shardCommandProblem(command),
       *apply({ state, budget }, { command }) {

@@ -33,6 +33,7 @@ export function applyAuthChange(state: State, change: AuthChange, store: Version
 export const usersPart: Part<'log-in'> = {
   rules: {
     'log-in': {
+      isRepeatable: () => true,
       toWire: (login) => ({ $case: 'logIn', value: loginToWire(login) }),
       apply({ loggedIn }, login) {
         loggedIn.emit(login);

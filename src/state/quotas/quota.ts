@@ -47,7 +47,7 @@ export interface SetAlarm {
   readonly isActive: boolean;
 }
 
-/** Commands from state version 6 on. They are safe to repeat. */
+/** Commands from state version 6 on. */
 export type LimitsCommand = SetLimits | SetAlarm;
 
 // The following numbers are part of the state version.

@@ -118,4 +118,6 @@ export const rulesOf = (number: number) => ({
   trimsBeforeQuota: number >= 19,
   /** No write displaces request ids, because only a replica knows whether their starts have passed; see request-ages.ts. */
   forgetsByCommand: number >= 19,
+  /** A late copy of a batch repeats no command of an operator or a member; see batch-order.ts. */
+  ordersBatches: number >= 19,
 });

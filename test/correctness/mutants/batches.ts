@@ -23,6 +23,20 @@ export const batchMutants: readonly Mutant[] = [
     ],
   },
   {
+    name: 'copy-of-batch-undoes-command',
+    rule: 'R9: the copy of a batch repeats no command of an operator',
+    engine: 'omnipaxos',
+    detectedBy: 'sim/repeated-batches',
+    edits: [{ file: 'state/batch-order.js', find: 'last.number >= batch.number', replace: 'false' }],
+  },
+  {
+    name: 'batches-ordered-early',
+    rule: 'R14: the order of batches counts only from state version 19 on',
+    engine: 'omnipaxos',
+    detectedBy: 'state/batch-order',
+    edits: [{ file: 'state/machine.js', find: 'state.version.ordersBatches &&', replace: '' }],
+  },
+  {
     name: 'acknowledged-batch-runs',
     rule: 'R9: a batch does not run after its record was dropped',
     engine: 'omnipaxos',

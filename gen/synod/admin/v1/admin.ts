@@ -385,12 +385,21 @@ export interface Administration {
   freeze?:
     | Freeze
     | undefined;
+  /** From state version 19 on. The origin with the most recent one is last. */
+  lastBatches: LastBatch[];
   /** From state version 15 on, and absent until the first quota is set. */
   quotas?:
     | QuotaTable
     | undefined;
   /** Only in a snapshot. It must stay the last field, because it is encoded separately. */
   prefixUses?: PrefixUses | undefined;
+}
+
+/** LastBatch is the last batch of one origin with a command that must not run again. */
+export interface LastBatch {
+  origin: number;
+  incarnation: string;
+  number: number;
 }
 
 /** QuotaTable contains the quotas of prefixes, ordered by prefix. */
@@ -2681,6 +2690,7 @@ function createBaseAdministration(): Administration {
     source: undefined,
     relays: undefined,
     freeze: undefined,
+    lastBatches: [],
     quotas: undefined,
     prefixUses: undefined,
   };
@@ -2732,6 +2742,9 @@ export const Administration: MessageFns<Administration> = {
     }
     if (message.freeze !== undefined) {
       Freeze.encode(message.freeze, writer.uint32(122).fork()).join();
+    }
+    for (const v of message.lastBatches) {
+      LastBatch.encode(v!, writer.uint32(130).fork()).join();
     }
     if (message.quotas !== undefined) {
       QuotaTable.encode(message.quotas, writer.uint32(162).fork()).join();
@@ -2875,6 +2888,14 @@ export const Administration: MessageFns<Administration> = {
             message.freeze = Freeze.decode(reader, reader.uint32());
             continue;
           }
+          case 16: {
+            if (tag !== 130) {
+              break;
+            }
+
+            message.lastBatches.push(LastBatch.decode(reader, reader.uint32()));
+            continue;
+          }
           case 20: {
             if (tag !== 162) {
               break;
@@ -2889,6 +2910,74 @@ export const Administration: MessageFns<Administration> = {
             }
 
             message.prefixUses = PrefixUses.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseLastBatch(): LastBatch {
+  return { origin: 0, incarnation: "", number: 0 };
+}
+
+export const LastBatch: MessageFns<LastBatch> = {
+  encode(message: LastBatch, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.origin !== 0) {
+      writer.uint32(8).uint64(message.origin);
+    }
+    if (message.incarnation !== "") {
+      writer.uint32(18).string(message.incarnation);
+    }
+    if (message.number !== 0) {
+      writer.uint32(24).uint64(message.number);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): LastBatch {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseLastBatch();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.origin = longToNumber(reader.uint64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.incarnation = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.number = longToNumber(reader.uint64());
             continue;
           }
         }
