@@ -148,6 +148,7 @@ function wireAgreement<Link extends object, Recovered extends RecoveredEngine, O
     stateMachine: state,
     mayReportVotes: () => state.version.reportsVotes && isSettled(state.membership),
     mayClaimSlots: () => state.version.ownsSlots,
+    maySubmit: () => state.version.submitsBatches,
     clock: settings.clock,
     sleep,
     random: settings.random,

@@ -110,6 +110,7 @@ export const unreachableLink: ReplicaLink<PaxosLink> = {
   decide: unreachable,
   learn: unreachable,
   reach: unreachable,
+  submit: unreachable,
   findRenewals: unreachable,
   hello: unreachable,
   pullSnapshot: () => ({ [Symbol.asyncIterator]: () => ({ next: unreachable }) }),

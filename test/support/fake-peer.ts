@@ -9,6 +9,8 @@ import type {
   Prepare,
   PrepareReply,
   ReachReply,
+  Submit,
+  SubmitReply,
 } from '../../src/engines/paxos/messages.js';
 import type { Envelope } from '../../src/replicated-log/header.js';
 import type { TruncationWatermark } from '../../src/replicated-log/truncation-watermarks.js';
@@ -21,6 +23,7 @@ interface Answers {
   decide: (request: Decide) => DecideReply | 'silence' | 'lost';
   learn: (request: Learn) => LearnReply | 'silence' | 'lost';
   reach: () => ReachReply | 'silence' | 'lost' | Promise<ReachReply>;
+  submit: (request: Submit) => SubmitReply | 'silence' | 'lost' | Promise<SubmitReply>;
 }
 
 /** A Paxos peer with configurable answers; by default it does not answer. Records all requests. */
@@ -30,12 +33,14 @@ export class FakePeer {
   readonly decides: Decide[] = [];
   readonly learns: Learn[] = [];
   readonly reaches: undefined[] = [];
+  readonly submits: Submit[] = [];
   readonly answers: Answers = {
     prepare: () => 'silence',
     accept: () => 'silence',
     decide: () => 'silence',
     learn: () => 'silence',
     reach: () => 'silence',
+    submit: () => 'silence',
   };
   /** Watermarks in the header of every answer. */
   done: TruncationWatermark[] = [];
@@ -52,6 +57,7 @@ export class FakePeer {
       decide: this.#call(to, this.decides, (request: Decide) => this.answers.decide(request)),
       learn: this.#call(to, this.learns, (request: Learn) => this.answers.learn(request)),
       reach: this.#call(to, this.reaches, () => this.answers.reach()),
+      submit: this.#call(to, this.submits, (request: Submit) => this.answers.submit(request)),
     };
   }
 

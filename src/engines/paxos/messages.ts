@@ -100,6 +100,16 @@ export interface ReachReply {
   readonly highestAccepted: Slot | undefined;
 }
 
+/** A batch of the sender, which the receiver is asked to propose. */
+export interface Submit {
+  readonly value: Uint8Array;
+}
+
+/** The slot in which the batch is decided. Undefined if the receiver has given up. */
+export interface SubmitReply {
+  readonly slot: Slot | undefined;
+}
+
 /** RPC client for one peer. A rejected call means that the request or the reply was lost. */
 export interface PaxosLink {
   readonly prepare: Call<Envelope<Prepare>, Envelope<PrepareReply>>;
@@ -107,6 +117,7 @@ export interface PaxosLink {
   readonly decide: Call<Envelope<Decide>, Envelope<DecideReply>>;
   readonly learn: Call<Envelope<Learn>, Envelope<LearnReply>>;
   readonly reach: Call<Envelope<undefined>, Envelope<ReachReply>>;
+  readonly submit: Call<Envelope<Submit>, Envelope<SubmitReply>>;
 }
 
 /**

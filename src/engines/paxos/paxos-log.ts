@@ -18,6 +18,7 @@ import { GapFiller } from './gap-filler.js';
 import { Gathering } from './gathering.js';
 import type { InstanceStatus, PaxosPeer } from './peer.js';
 import { ReadBarrier } from './read-barrier.js';
+import { Submission } from './submission.js';
 
 const firstPollMs = 10;
 /** The Paxos lab lets the interval grow to 10 s, which delays recovery after a partition heals. */
@@ -75,6 +76,8 @@ export interface PaxosLogOptions<Result> {
   readonly trace?: Trace;
   readonly observer?: LogObserver | undefined;
   readonly batchTime?: BatchTime | undefined;
+  /** Whether a batch that keeps losing its slots may be left to a peer. Default: no. */
+  readonly maySubmit?: (() => boolean) | undefined;
   /** For tests: smaller slices of applying. */
   readonly sliceLimits?: SliceLimits | undefined;
 }
@@ -93,6 +96,22 @@ const aloneAfterMs = 200;
 
 /** A batch that has lost this many slots competes with ordinary ballots, whose rounds can rise. */
 const claimLimit = 2;
+
+/** A batch that has lost this many slots is submitted to a peer. A slot that passes while the window is full counts as lost. */
+const submitAfterSlots = 2;
+
+const unknownOutcome: LogFailure = { kind: 'outcome-unknown', stage: 'proposed' };
+
+interface Attempt {
+  readonly slot: Slot;
+  readonly isClaim: boolean;
+}
+
+interface OwnAttempt {
+  /** A peer or a snapshot can settle the batch while it waits for its turn. */
+  readonly isOpen: () => boolean;
+  readonly onStart: (slot: Slot) => void;
+}
 
 /** Time without empty batches after a proposal of another replica. */
 const fillPauseMs = 200;
@@ -117,8 +136,16 @@ export class PaxosLog<Result> implements ReplicatedLog<Result> {
   readonly #onFatalError: (error: unknown) => void;
   readonly #trace: Trace;
   readonly #batches: BatchFactory;
+  readonly #maySubmit: () => boolean;
   readonly #inflight = new InflightBatches<Result>();
+  /** The peers for which this replica is proposing a batch. */
+  readonly #submitters = new Set<ReplicaId>();
+  /** At most one own attempt and one for each submitter wait for their turn. */
+  #lastTurn: Promise<Attempt | undefined> = Promise.resolve(undefined);
+  #lastWonSlot: Slot = -1;
   #isProposing = false;
+  /** Whether the own batch waits for a peer, and so uses no slot here. */
+  #isSubmitting = false;
   /** Up to this slot, batches follow each other even without commands. */
   #filledThrough: Slot = -1;
   #fillPause: Timer | undefined;
@@ -134,6 +161,7 @@ export class PaxosLog<Result> implements ReplicatedLog<Result> {
     this.#clock = clock;
     this.#onFatalError = options.onFatalError;
     this.#trace = trace;
+    this.#maySubmit = options.maySubmit ?? (() => false);
     this.#batches = new BatchFactory(registry, options.batchTime);
     this.#loop = new ApplyLoop({
       registry,
@@ -162,6 +190,7 @@ export class PaxosLog<Result> implements ReplicatedLog<Result> {
       this.#lastPeerProposalMs = clock.now();
       this.#pauseFilling();
     });
+    peer.serveSubmissions((origin, value) => this.#proposeSubmitted(origin, value));
     this.#waiters = new DecisionWaiters(peer, clock);
     this.#barrier = new ReadBarrier({
       peer,
@@ -297,11 +326,12 @@ export class PaxosLog<Result> implements ReplicatedLog<Result> {
   /** Proposes the queued commands, one batch after another. */
   async #proposeQueued(): Promise<void> {
     this.#isProposing = true;
+    let lostSlots = 0;
     while (this.#hasBatch && !this.#closing.aborted) {
       const proposals = this.#queue.takeBatch();
       const batch = this.#batches.create(proposals);
       this.#inflight.add(batch.number, proposals);
-      await this.#proposeUntilDecided(batch);
+      lostSlots = await this.#proposeUntilDecided(batch, this.#maySubmit() ? lostSlots : 0);
       this.#lastBatchEndMs = this.#clock.now();
       if (!this.#peer.hasSpace) this.rejectQueued();
     }
@@ -333,7 +363,8 @@ export class PaxosLog<Result> implements ReplicatedLog<Result> {
   /** Uses the prepared slot without waiting for a command if other replicas already continue above it. */
   #fillOvertaken(): void {
     const slot = this.#peer.overtakenSlot;
-    if (slot !== undefined && !this.#isProposing) this.#peer.start(slot, this.#noOp());
+    const hasNoBatch = !this.#isProposing || this.#isSubmitting;
+    if (slot !== undefined && hasNoBatch) this.#peer.start(slot, this.#noOp());
   }
 
   #noOp(): Uint8Array {
@@ -342,33 +373,110 @@ export class PaxosLog<Result> implements ReplicatedLog<Result> {
 
   /**
    * Proposes a batch in successive free slots until it is decided. If a slot is truncated meanwhile, either the batch
-   * has been settled or the slot was decided with another value (R3). So the batch is never proposed in two slots at
-   * once.
+   * has been settled or the slot was decided with another value (R3). So this replica never proposes it in two slots at
+   * once. Resolves with the number of slots that the batch has lost.
+   * @param lostBefore those of the previous batch, during which the commands of this one have waited
    */
-  async #proposeUntilDecided(batch: Batch): Promise<void> {
-    const signal = this.#closing;
+  async #proposeUntilDecided(batch: Batch, lostBefore: number): Promise<number> {
     const { number } = batch;
     const value = encodeBatch(batch);
-    for (let lostSlots = 0; !signal.aborted && this.#inflight.has(number); lostSlots += 1) {
-      const end = this.#loop.nextSlot + limits.windowSlots;
-      const mayClaim = lostSlots < claimLimit && this.#prefersOwnSlots;
-      const claimed = mayClaim ? this.#peer.startInOwnSlot(value, end) : undefined;
-      const slot = claimed ?? (await this.#nextFreeSlot(signal));
-      if (slot === undefined) return;
-      if (claimed === undefined && !this.#peer.hasSpace) {
-        this.#inflight.fail(number, noSpace);
-        return;
+    const submission = new Submission(this.#peer, this.#clock, value);
+    let lostSlots = lostBefore;
+    for (; this.#inflight.has(number); lostSlots += 1) {
+      if (lostSlots >= submitAfterSlots && this.#maySubmit()) await this.#submit(number, submission);
+      if (!this.#inflight.has(number)) break;
+      if (!this.#peer.hasSpace) {
+        this.#inflight.fail(number, submission.hasLeft ? unknownOutcome : noSpace);
+        break;
       }
-      this.#inflight.proposedAt(number, slot);
-      const preparesNext = this.#isSteady && !this.#prefersOwnSlots;
-      if (claimed === undefined)
-        this.#peer.start(slot, value, preparesNext, Math.min(lostSlots, priorityLimit));
-      this.#trace('proposed', { slot, number, commands: batch.commands.length });
-      const status = await this.#waiters.waitForOutcome(slot, () => this.#peer.start(slot, value));
-      const hasWon = status.kind === 'decided' && sameIdentity(decodeBatch(status.value), batch);
-      if (claimed !== undefined && hasWon) await this.#afterClaim(batch);
-      if (hasWon) return;
+      const win = await this.#attemptInTurn(batch, value, lostSlots, {
+        isOpen: () => this.#inflight.has(number),
+        onStart: (slot) => {
+          if (!submission.hasLeft) this.#inflight.proposedAt(number, slot);
+          this.#trace('proposed', { slot, number, commands: batch.commands.length });
+        },
+      });
+      if (win === undefined) continue;
+      this.#lastWonSlot = win.slot;
+      if (win.isClaim) await this.#afterClaim(batch);
+      break;
     }
+    return lostSlots - lostBefore;
+  }
+
+  /** Leaves a batch to a peer, and waits until it is applied unless the peer fails. */
+  async #submit(number: number, submission: Submission): Promise<void> {
+    const { target } = submission;
+    if (target === undefined) return;
+    this.#isSubmitting = true;
+    this.#fillOvertaken();
+    // The peer can use any open slot. So the batch could overtake the previous one (R9), and every later snapshot may cover it (R12).
+    await this.#loop.whenApplied(this.#lastWonSlot);
+    this.#inflight.proposedAt(number, this.#loop.nextSlot);
+    const slot = this.#inflight.has(number) ? await submission.sendTo(target) : undefined;
+    if (slot !== undefined) {
+      this.#gapFiller.expectSlot(slot);
+      await this.#loop.whenApplied(slot);
+    }
+    this.#isSubmitting = false;
+  }
+
+  /** Proposes the batch of a peer, one of each peer at a time. Resolves with its slot, or with undefined after giving up. */
+  async #proposeSubmitted(origin: ReplicaId, value: Uint8Array): Promise<Slot | undefined> {
+    if (this.#submitters.has(origin)) return undefined;
+    const batch = decodeBatch(value);
+    this.#submitters.add(origin);
+    let win: Attempt | undefined;
+    // The slots that the batch has lost at its origin raise its rounds here too.
+    for (let lostSlots = submitAfterSlots; win === undefined && lostSlots <= priorityLimit; lostSlots += 1) {
+      if (this.#refusal() !== undefined) break;
+      win = await this.#attemptInTurn(batch, value, lostSlots);
+    }
+    this.#submitters.delete(origin);
+    return win?.slot;
+  }
+
+  /**
+   * Proposes a batch in one slot. Resolves with undefined if another value takes it. Own and submitted batches take turns, because
+   * each prepares the slot of the next.
+   */
+  #attemptInTurn(
+    batch: Batch,
+    value: Uint8Array,
+    lostSlots: number,
+    own?: OwnAttempt,
+  ): Promise<Attempt | undefined> {
+    this.#lastTurn = this.#lastTurn.then(async () => {
+      if (this.#refusal() !== undefined || own?.isOpen() === false) return undefined;
+      const attempt = this.#startInFreeSlot(value, lostSlots);
+      if (attempt === undefined) {
+        await this.#loop.whenApplied(this.#loop.nextSlot);
+        return undefined;
+      }
+      const { slot } = attempt;
+      own?.onStart(slot);
+      const status = await this.#waiters.waitForOutcome(slot, () => this.#peer.start(slot, value));
+      return status.kind === 'decided' && sameIdentity(decodeBatch(status.value), batch)
+        ? attempt
+        : undefined;
+    });
+    return this.#lastTurn;
+  }
+
+  /** Starts agreement in the next unused slot. Returns undefined if that is beyond the window above the last applied slot. */
+  #startInFreeSlot(value: Uint8Array, lostSlots: number): Attempt | undefined {
+    const end = this.#loop.nextSlot + limits.windowSlots;
+    const mayClaim = lostSlots < claimLimit && this.#prefersOwnSlots;
+    const claimed = mayClaim ? this.#peer.startInOwnSlot(value, end) : undefined;
+    if (claimed !== undefined) return { slot: claimed, isClaim: true };
+    const slot = this.#peer.nextFreeSlot();
+    if (slot >= end) {
+      this.#gapFiller.expectSlot(slot - 1);
+      return undefined;
+    }
+    const preparesNext = this.#isSteady && !this.#prefersOwnSlots;
+    this.#peer.start(slot, value, preparesNext, Math.min(lostSlots, priorityLimit));
+    return { slot, isClaim: false };
   }
 
   /** The other replicas wait for the decisions, so these leave alone unless the next Accept follows at once. */
@@ -385,23 +493,6 @@ export class PaxosLog<Result> implements ReplicatedLog<Result> {
   get #prefersOwnSlots(): boolean {
     const isAlone = this.#clock.now() - this.#lastPeerProposalMs >= aloneAfterMs;
     return !(isAlone && this.#isSteady) && this.#peer.prefersOwnSlots;
-  }
-
-  /**
-   * The next unused slot. Slots are limited to a window above the last applied slot; while the window is full, waits
-   * for the lowest open slot.
-   */
-  async #nextFreeSlot(signal: CancelSignal): Promise<Slot | undefined> {
-    while (!signal.aborted) {
-      const next = this.#peer.nextFreeSlot();
-      const lowest = this.#loop.nextSlot;
-      if (next < lowest + limits.windowSlots) return next;
-      this.#gapFiller.expectSlot(next - 1);
-      const { kind } = await this.#waiters.waitForOutcome(lowest, () => undefined);
-      // A decided slot can wait for its slice, and only a snapshot can supply a truncated one.
-      if (kind !== 'pending') await this.#loop.whenApplied(lowest);
-    }
-    return undefined;
   }
 
   #decided(slot: Slot): void {

@@ -68,6 +68,19 @@ export class PeerClient {
     }
   }
 
+  async submit(peer: ReplicaId, value: Uint8Array): Promise<Slot | undefined> {
+    const { registry, links, timeoutMs, checks } = this.#options;
+    try {
+      const reply = await links
+        .get(peer)
+        ?.submit(registry.envelope(peer, { value }), { timeoutMs: timeoutMsFor(value.length, timeoutMs) });
+      if (reply !== undefined) checks.accept(reply.header, { slots: [reply.body.slot ?? 0] });
+      return reply?.body.slot;
+    } catch {
+      return undefined;
+    }
+  }
+
   /** Sends a decision to every peer. A peer that misses it fetches it later with Learn. */
   broadcastDecision(slot: Slot, value: Uint8Array, skipped: readonly Slot[] = []): void {
     const { registry, links, timeoutMs, trace } = this.#options;

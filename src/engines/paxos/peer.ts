@@ -27,6 +27,8 @@ import type {
   PrepareReply,
   ReachReply,
   SlotRange,
+  Submit,
+  SubmitReply,
 } from './messages.js';
 import { NextSlot } from './next-slot.js';
 import { OwnedSlots } from './owned-slots.js';
@@ -77,6 +79,9 @@ export interface PaxosPeerOptions {
   readonly onFatalError?: (error: unknown) => void;
 }
 
+/** Proposes the value of a peer. Resolves with the slot in which it is decided, or with undefined after giving up. */
+type SubmitHandler = (peer: ReplicaId, value: Uint8Array) => Promise<Slot | undefined>;
+
 type DecisionListener = (slot: Slot, value: Uint8Array) => void;
 
 /**
@@ -114,6 +119,7 @@ export class PaxosPeer {
   readonly #unapplied: Map<Slot, Uint8Array>;
   readonly #trace: Trace;
   readonly #onFatalError: (error: unknown) => void;
+  #submitHandler: SubmitHandler | undefined;
   #closed = false;
 
   constructor(options: PaxosPeerOptions) {
@@ -361,6 +367,16 @@ export class PaxosPeer {
     this.#onDecisionMissed.add(listener);
   }
 
+  /** Asks a peer to propose a value. Resolves with its slot. After undefined, the value may still be decided. */
+  submitTo(peer: ReplicaId, value: Uint8Array): Promise<Slot | undefined> {
+    return this.#client.submit(peer, value);
+  }
+
+  /** Without a handler, this peer proposes no values of others. */
+  serveSubmissions(handler: SubmitHandler): void {
+    this.#submitHandler = handler;
+  }
+
   /** The floor that a peer has reported last; 0 if none. */
   floorOf(peer: ReplicaId): Slot {
     return this.#decisions.floorOf(peer);
@@ -476,6 +492,13 @@ export class PaxosPeer {
       );
     }
     return Promise.resolve(this.registry.envelope(header.from, reply));
+  }
+
+  /** @throws PeerRefusal */
+  async handleSubmit({ header, body }: Envelope<Submit>): Promise<Envelope<SubmitReply>> {
+    this.#accept(header, { values: [body.value] });
+    const slot = await this.#submitHandler?.(header.from, body.value);
+    return this.registry.envelope(header.from, { slot });
   }
 
   #newDecisions(): Decisions {

@@ -349,10 +349,15 @@ function broadcast<Request extends Prepare, Reply extends PrepareReply | AcceptR
       return;
     }
     const sentMs = context.clock.now();
+    const responders = [registry.me];
     const responded = (replica: ReplicaId, reply: Reply): void => {
       // The other replies need no fsync.
       if (reply.kind === 'promise' || reply.kind === 'accept-ok')
         context.voterTimes.add(replica, context.clock.now() - sentMs);
+      if (replica !== registry.me && reply.kind !== 'refused') {
+        responders.push(replica);
+        context.voterTimes.addOrder(responders);
+      }
       answered(replica, reply);
     };
     for (const [replica, link] of links) {

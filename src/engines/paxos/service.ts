@@ -17,12 +17,14 @@ import {
   prepareReplyCodec,
   reachCodec,
   reachReplyCodec,
+  submitCodec,
+  submitReplyCodec,
 } from './wire.js';
 
 /** Serves a peer as `synod.paxos.v1.PaxosPeerService`. */
 export function servePaxosPeer(server: Server, peer: PaxosPeer): void {
   const { registry } = peer;
-  const { prepare, accept, decide, learn, reach } = definition;
+  const { prepare, accept, decide, learn, reach, submit } = definition;
   server.slowRequests.add((path) => {
     if (path === accept.path || path === decide.path) peer.transit.onPartOfValue();
   });
@@ -41,6 +43,9 @@ export function servePaxosPeer(server: Server, peer: PaxosPeer): void {
   servePeerMethod(server, registry, reach, reachCodec, reachReplyCodec, (request) =>
     peer.handleReach(request),
   );
+  servePeerMethod(server, registry, submit, submitCodec, submitReplyCodec, (request) =>
+    peer.handleSubmit(request),
+  );
 }
 
 /** Creates the RPC client for one peer. */
@@ -51,5 +56,6 @@ export function paxosLink(registry: PeerRegistry, peer: ReplicaId, channel: Clie
     decide: peerCall(registry, peer, channel, definition.decide, decideCodec, decideReplyCodec),
     learn: peerCall(registry, peer, channel, definition.learn, learnCodec, learnReplyCodec),
     reach: peerCall(registry, peer, channel, definition.reach, reachCodec, reachReplyCodec),
+    submit: peerCall(registry, peer, channel, definition.submit, submitCodec, submitReplyCodec),
   };
 }

@@ -15,6 +15,7 @@ const noiseMs = 2;
 /** How long each voter usually takes to answer a Prepare or an Accept of this replica. A voter that falls silent keeps its last time. */
 export class VoterTimes {
   readonly #meanMs = new Map<ReplicaId, number>();
+  #majorityPeer: ReplicaId | undefined;
 
   constructor(private readonly currentEpoch: () => Epoch) {}
 
@@ -22,6 +23,19 @@ export class VoterTimes {
     const meanMs = this.#meanMs.get(voter) ?? responseMs;
     const sampleMs = Math.min(responseMs, outlierFactor * meanMs + 1);
     this.#meanMs.set(voter, meanMs + weight * (sampleMs - meanMs));
+  }
+
+  /** To be called after each response to a request. @param responders this replica, and then the peers in the order of their responses */
+  addOrder(responders: readonly ReplicaId[]): void {
+    const epoch = this.currentEpoch();
+    const voters = responders.filter((id) => epoch.voters.includes(id));
+    if (voters.length === majorityOfVoters(epoch) && voters.at(-1) === responders.at(-1))
+      this.#majorityPeer = voters.at(-1);
+  }
+
+  /** The peer whose response has last completed a majority, even if the slot was decided already. */
+  get majorityPeer(): ReplicaId | undefined {
+    return this.#majorityPeer;
   }
 
   /** Of the voters that have ever answered; infinite until one has. */

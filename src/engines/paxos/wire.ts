@@ -10,6 +10,8 @@ import type {
   PrepareResponse,
   ReachRequest,
   ReachResponse,
+  SubmitRequest,
+  SubmitResponse,
 } from '../../../gen/synod/paxos/v1/paxos.js';
 import type { Ballot } from '../../replicated-log/ballot.js';
 import type { Slot } from '../../replicated-log/ids.js';
@@ -39,6 +41,8 @@ import type {
   ReachReply,
   Refused,
   Reject,
+  Submit,
+  SubmitReply,
 } from './messages.js';
 
 const instanceBallotToWire = ({ slot, ballot }: Prepare): InstanceBallot => ({
@@ -263,5 +267,18 @@ export const reachReplyCodec: Codec<ReachReply, ReachResponse> = {
   read: ({ header, reach }) => ({
     header: headerFromWire(header),
     body: { highestAccepted: optionalSlot('slot', reach) },
+  }),
+};
+
+export const submitCodec: Codec<Submit, SubmitRequest> = {
+  write: ({ header, body }) => ({ header: headerToWire(header), value: bytesToWire(body.value) }),
+  read: ({ header, value }) => ({ header: headerFromWire(header), body: { value } }),
+};
+
+export const submitReplyCodec: Codec<SubmitReply, SubmitResponse> = {
+  write: ({ header, body }) => ({ header: headerToWire(header), slot: body.slot }),
+  read: ({ header, slot }) => ({
+    header: headerFromWire(header),
+    body: { slot: optionalSlot('slot', slot) },
   }),
 };

@@ -110,6 +110,8 @@ export interface EngineOptions<Link, Recovered> {
   readonly mayReportVotes?: () => boolean;
   /** Whether a replica of `paxos` may propose in its own slots without Prepare (R33). Default: slots have no owners. */
   readonly mayClaimSlots?: () => boolean;
+  /** Whether a replica of `paxos` may leave a batch to a peer. Default: no. */
+  readonly maySubmit?: () => boolean;
   /** Blocks votes until this replica is admitted (R11). */
   readonly voteGuard: VoteGuard;
   readonly clock: Clock;

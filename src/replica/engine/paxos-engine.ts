@@ -68,6 +68,7 @@ function open(options: EngineOptions<PaxosLink, RecoveredPaxos>): PaxosEngine {
     observer: options.observer,
     sliceLimits: options.sliceLimits,
     batchTime: options.batchTime,
+    maySubmit: options.maySubmit,
   });
   return {
     peer,

@@ -159,6 +159,7 @@ const paxos: EngineAdapter<PaxosLink, RecoveredPaxos, PaxosEngine, PaxosMonitor>
     }),
     learn: call('learn', ({ peer }, request) => peer.handleLearn(request)),
     reach: call('reach', ({ peer }, request) => peer.handleReach(request)),
+    submit: call('submit', ({ peer }, request) => peer.handleSubmit(request)),
   }),
   checkPersistedState: (replicaId, { peer }, monitor) => {
     const open = new Map(peer.openInstances());

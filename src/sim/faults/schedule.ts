@@ -142,6 +142,8 @@ const messageNames: Record<AnyEngineName, readonly string[]> = {
     'learn',
     'reach',
     'reach reply',
+    'submit',
+    'submit reply',
     'hello',
   ],
   omnipaxos: ['exchange', 'exchange back', 'hello'],

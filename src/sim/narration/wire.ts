@@ -42,6 +42,7 @@ const methods: Readonly<Record<string, readonly [Topic, string]>> = {
     'reads',
     'A read asks a majority for the highest slot with a vote, and waits until that slot is applied.',
   ],
+  submit: ['agreement', 'A replica that keeps losing slots asks a quicker one to propose its batch.'],
   'find-renewals': ['clients', 'A lease does not expire while its renewal waits at a replica.'],
   'pull-snapshot': ['recovery', snapshotRule],
   'pull-state': ['recovery', transferRule],

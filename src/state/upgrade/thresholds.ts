@@ -120,4 +120,6 @@ export const rulesOf = (number: number) => ({
   forgetsByCommand: number >= 19,
   /** A late copy of a batch repeats no command of an operator or a member; see batch-order.ts. */
   ordersBatches: number >= 19,
+  /** Every replica of `paxos` proposes the batches that its peers submit. Results do not change. */
+  submitsBatches: number >= 19,
 });

@@ -24,6 +24,7 @@ import { seatMutants } from './seats.js';
 import { shardMutants } from './shards.js';
 import { sleepMutants } from './sleep.js';
 import { stateFileMutants } from './state-file.js';
+import { submissionMutants } from './submissions.js';
 import { trailMutants } from './trail.js';
 import { upgradeMutants } from './upgrades.js';
 import { versionedStoreMutants } from './versioned-store.js';
@@ -32,6 +33,7 @@ import { versionedStoreMutants } from './versioned-store.js';
 export const mutants: readonly Mutant[] = [
   ...agreementMutants,
   ...ownedSlotMutants,
+  ...submissionMutants,
   ...durabilityMutants,
   ...logMutants,
   ...readMutants,

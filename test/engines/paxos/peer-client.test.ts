@@ -15,6 +15,7 @@ const linkOf = (decide: () => Promise<Envelope<DecideReply>>): PaxosLink => ({
   accept: silent,
   learn: silent,
   reach: silent,
+  submit: silent,
   decide,
 });
 

@@ -11,6 +11,8 @@ import {
   PrepareResponse,
   ReachRequest,
   ReachResponse,
+  SubmitRequest,
+  SubmitResponse,
   type MessageFns,
 } from '../../../gen/synod/paxos/v1/paxos.js';
 import type { Vote } from '../../../src/engines/paxos/messages.js';
@@ -25,6 +27,8 @@ import {
   prepareReplyCodec,
   reachCodec,
   reachReplyCodec,
+  submitCodec,
+  submitReplyCodec,
 } from '../../../src/engines/paxos/wire.js';
 import type { Ballot } from '../../../src/replicated-log/ballot.js';
 import { replicaId } from '../../../src/replicated-log/ids.js';
@@ -119,6 +123,13 @@ describe('the Paxos wire format', () => {
     reachReplyCodec,
     ReachResponse,
     fc.record({ highestAccepted: option(slot) }),
+  );
+  survivesRoundTrip('Submit', submitCodec, SubmitRequest, fc.record({ value }));
+  survivesRoundTrip(
+    'the reply to Submit',
+    submitReplyCodec,
+    SubmitResponse,
+    fc.record({ slot: option(slot) }),
   );
 
   it('rejects a refusal with an unknown reason', () => {

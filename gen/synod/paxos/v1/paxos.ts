@@ -139,6 +139,19 @@ export interface ReachResponse {
   reach?: number | undefined;
 }
 
+export interface SubmitRequest {
+  header: Header | undefined;
+  value: Buffer;
+}
+
+export interface SubmitResponse {
+  header:
+    | Header
+    | undefined;
+  /** Slot in which the value is decided. Absent if the peer has given up. */
+  slot?: number | undefined;
+}
+
 /**
  * Promise is the agreement of the acceptor to reject lower ballots in this
  * instance.
@@ -1125,6 +1138,120 @@ export const ReachResponse: MessageFns<ReachResponse> = {
   },
 };
 
+function createBaseSubmitRequest(): SubmitRequest {
+  return { header: undefined, value: Buffer.alloc(0) };
+}
+
+export const SubmitRequest: MessageFns<SubmitRequest> = {
+  encode(message: SubmitRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.header !== undefined) {
+      Header.encode(message.header, writer.uint32(10).fork()).join();
+    }
+    if (message.value.length !== 0) {
+      writer.uint32(18).bytes(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SubmitRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSubmitRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.header = Header.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = Buffer.from(reader.bytes());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseSubmitResponse(): SubmitResponse {
+  return { header: undefined, slot: undefined };
+}
+
+export const SubmitResponse: MessageFns<SubmitResponse> = {
+  encode(message: SubmitResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.header !== undefined) {
+      Header.encode(message.header, writer.uint32(10).fork()).join();
+    }
+    if (message.slot !== undefined) {
+      writer.uint32(16).uint64(message.slot);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): SubmitResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseSubmitResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.header = Header.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.slot = longToNumber(reader.uint64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
 function createBasePromise(): Promise {
   return { vote: undefined };
 }
@@ -1598,6 +1725,16 @@ export const PaxosPeerServiceService = {
     responseSerialize: (value: ReachResponse): Buffer => Buffer.from(ReachResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): ReachResponse => ReachResponse.decode(value),
   },
+  /** Submit asks a peer to propose a batch that keeps losing its slots at the sender. */
+  submit: {
+    path: "/synod.paxos.v1.PaxosPeerService/Submit" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: SubmitRequest): Buffer => Buffer.from(SubmitRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): SubmitRequest => SubmitRequest.decode(value),
+    responseSerialize: (value: SubmitResponse): Buffer => Buffer.from(SubmitResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): SubmitResponse => SubmitResponse.decode(value),
+  },
 } as const;
 
 export interface PaxosPeerServiceServer extends UntypedServiceImplementation {
@@ -1614,6 +1751,8 @@ export interface PaxosPeerServiceServer extends UntypedServiceImplementation {
    * until the replica has applied the highest slot in the responses of a majority.
    */
   reach: handleUnaryCall<ReachRequest, ReachResponse>;
+  /** Submit asks a peer to propose a batch that keeps losing its slots at the sender. */
+  submit: handleUnaryCall<SubmitRequest, SubmitResponse>;
 }
 
 export interface PaxosPeerServiceClient extends Client {
@@ -1699,6 +1838,22 @@ export interface PaxosPeerServiceClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: ReachResponse) => void,
+  ): ClientUnaryCall;
+  /** Submit asks a peer to propose a batch that keeps losing its slots at the sender. */
+  submit(
+    request: SubmitRequest,
+    callback: (error: ServiceError | null, response: SubmitResponse) => void,
+  ): ClientUnaryCall;
+  submit(
+    request: SubmitRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: SubmitResponse) => void,
+  ): ClientUnaryCall;
+  submit(
+    request: SubmitRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: SubmitResponse) => void,
   ): ClientUnaryCall;
 }
 
