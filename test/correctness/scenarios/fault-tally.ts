@@ -1,3 +1,5 @@
+import { eventually } from './wait-until.js';
+
 export type FaultKind = 'loss' | 'delay' | 'loss of a method' | 'cut' | 'deafness';
 
 /** Counts the messages that each kind of fault has hit. A scenario whose fault hits none has not tested that fault. */
@@ -18,6 +20,11 @@ export class FaultTally {
 
   hit(kind: FaultKind): void {
     this.#hits.set(kind, (this.#hits.get(kind) ?? 0) + 1);
+  }
+
+  /** For a scenario that could otherwise go on before the message is sent. */
+  untilHit(kind: FaultKind): Promise<void> {
+    return eventually(`a fault hits a message: ${kind}`, () => this.#hits.has(kind));
   }
 
   /**

@@ -96,6 +96,7 @@ describe('primary-backup', () => {
     await cluster.startServer(1);
     await cluster.untilView(0, 1);
     await eventually('the primary acknowledges', () => cluster.view.isAcknowledged);
+    await cluster.faults.tally.untilHit('loss of a method');
     cluster.kill(0);
     const reason = `view 2: the only server with the data, ${cluster.address(0)}, is gone; a restarted server is empty and cannot take over`;
     await untilReason(cluster, reason);

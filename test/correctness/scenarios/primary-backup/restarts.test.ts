@@ -87,6 +87,7 @@ describe('primary-backup', () => {
     await cluster.startServer(1);
     await cluster.untilView(0, 1);
     for (const server of [0, 1]) await cluster.untilHeard(server);
+    await cluster.faults.tally.untilHit('loss of a method');
     const write = new PendingCall(chain.write());
     await restartAtOnce(cluster, 1);
     expect(write.isSettled, 'the write has been answered').to.equal(false);
