@@ -40,7 +40,7 @@ const rules = {
   onPromise:
     'The proposer waits for promises from a majority, including its own. It does not need the others.',
   accept:
-    'Phase 2. A majority has promised. If a promise reports a vote, the proposer must adopt the value with the highest ballot. Otherwise it is free to propose its own.',
+    'Phase 2. A majority has promised. If a promise reports a vote, the proposer must adopt the value with the highest ballot. Otherwise it is free to propose its own, or one that a peer has submitted.',
   adopted:
     'Phase 2, and the rule that makes Paxos safe. A promise reported a vote for another replica’s value. That value may already be chosen, so the proposer adopts it.',
   owned:
@@ -94,8 +94,10 @@ export class PaxosNarrator {
 
   accept({ slot, ballot, value, prepare, chosen = [], skips = [] }: Accept): MessageNote[] {
     const { origin, commands } = decodeBatch(value);
+    const isForeign = origin !== ballot.replica && !sameBytes(value, skipValue);
+    // A value without a vote was submitted by its origin.
+    const isAdopted = isForeign && !isOwnerBallot(ballot) && this.#hasEarlierVote({ slot, ballot }, value);
     this.#instance(slot).proposals.set(formatBallot(ballot), value);
-    const isAdopted = !isOwnerBallot(ballot) && origin !== ballot.replica && !sameBytes(value, skipValue);
     const whyOwn = isOwnerBallot(ballot) ? rules.owned : rules.accept;
     if (isAdopted) this.onScene({ title: 'A value is adopted', slot });
     const name = this.#name(slot, value);
@@ -260,6 +262,13 @@ export class PaxosNarrator {
     if (name === undefined || instance.chosen === name || !this.members.areMajority(slot, voters))
       return [vote];
     return [vote, this.#choose(slot, name, voters)];
+  }
+
+  /** The value of a vote is unknown if its proposer has not reached another replica. */
+  #hasEarlierVote({ slot, ballot }: Prepare, value: Uint8Array): boolean {
+    const { voters, proposals } = this.#instance(slot);
+    const others = [...voters.keys()].filter((number) => number !== formatBallot(ballot));
+    return others.some((number) => sameBytes(proposals.get(number) ?? value, value));
   }
 
   #choose(slot: Slot, name: string, voters: readonly MemberStart[]): Note {
