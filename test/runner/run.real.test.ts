@@ -74,9 +74,9 @@ describe('the runner of the tests', () => {
   it('continues an interrupted run with its seed and its failures, unless the source has changed', async () => {
     const note =
       "fs.appendFileSync('build/runs', `${process.env.SYNOD_SEED} ${process.env.SYNOD_EXHAUSTIVE}\\n`)";
-    addTest('first', `it('fails', () => { ${note}; throw new Error('once'); })`);
+    addTest('first.real', `it('fails', () => { ${note}; throw new Error('once'); })`);
     addTest(
-      'second.real',
+      'second',
       `it('waits', (done) => { ${note}; if (fs.existsSync('build/go-on')) done(); else fs.writeFileSync('build/waits', ''); }).timeout(${hangLimitMs})`,
     );
     git('init');

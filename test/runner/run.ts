@@ -57,8 +57,12 @@ async function runPending(): Promise<void> {
   const runIsolated = async (): Promise<void> => {
     for (const name of isolated) await runFiles('isolated', [name]);
   };
+  // Most of what the gate leaves out has real processes, so these files can show a failure soonest.
+  const isRealFirst = target === 'test-all';
+  if (isRealFirst) await runFiles('real');
   const runOthers = async (): Promise<void> => {
-    for (const kind of ['deterministic', 'lab', 'real'] as const) await runFiles(kind);
+    for (const kind of ['deterministic', 'lab'] as const) await runFiles(kind);
+    if (!isRealFirst) await runFiles('real');
     await runIsolated();
   };
   await Promise.all([runOthers(), runIsolated()]);
